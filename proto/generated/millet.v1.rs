@@ -1938,6 +1938,9 @@ pub struct SnapshotChunk {
     /// of data
     #[prost(uint32, tag = "4")]
     pub crc: u32,
+    /// First chunk only. The copy comes from a checkpoint, and may be newer than its header says.
+    #[prost(bool, tag = "5")]
+    pub is_checkpoint: bool,
 }
 impl ::prost::Name for SnapshotChunk {
     const NAME: &'static str = "SnapshotChunk";
@@ -2353,6 +2356,28 @@ pub mod raft_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Raft", "Snapshot"));
             self.inner.client_streaming(req, path, codec).await
         }
+        /// A member whose state is damaged asks for a copy of this one's. No chunk has a header.
+        pub async fn fetch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaftMessage>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SnapshotChunk>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/Fetch");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Raft", "Fetch"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2392,6 +2417,17 @@ pub mod raft_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
         ) -> std::result::Result<tonic::Response<super::RaftMessage>, tonic::Status>;
+        /// Server streaming response type for the Fetch method.
+        type FetchStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SnapshotChunk, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// A member whose state is damaged asks for a copy of this one's. No chunk has a header.
+        async fn fetch(
+            &self,
+            request: tonic::Request<super::RaftMessage>,
+        ) -> std::result::Result<tonic::Response<Self::FetchStream>, tonic::Status>;
     }
     /// Raft between metadata members. Payloads are postcard with a version byte (raft-meta's own encoding);
     /// the envelope carries who is meant, so that a message never reaches another member, group or cluster.
@@ -2644,6 +2680,52 @@ pub mod raft_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.Raft/Fetch" => {
+                    #[allow(non_camel_case_types)]
+                    struct FetchSvc<T: Raft>(pub Arc<T>);
+                    impl<
+                        T: Raft,
+                    > tonic::server::ServerStreamingService<super::RaftMessage>
+                    for FetchSvc<T> {
+                        type Response = super::SnapshotChunk;
+                        type ResponseStream = T::FetchStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftMessage>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::fetch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FetchSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5180,6 +5262,12 @@ pub struct GroupNode {
     /// the leader has heard it lately
     #[prost(bool, tag = "6")]
     pub answers: bool,
+    /// of the snapshot that the leader sends it
+    #[prost(uint64, tag = "7")]
+    pub sent_bytes: u64,
+    /// about that snapshot's size; 0: none is being sent
+    #[prost(uint64, tag = "8")]
+    pub snapshot_bytes: u64,
 }
 impl ::prost::Name for GroupNode {
     const NAME: &'static str = "GroupNode";
@@ -5221,7 +5309,7 @@ pub struct AddMemberRequest {
     /// its peer address, as it calls itself
     #[prost(string, tag = "2")]
     pub addr: ::prost::alloc::string::String,
-    /// how long to wait for the end; 0: ten minutes
+    /// how long to wait for the end; 0: until ten minutes pass without progress
     #[prost(uint64, tag = "3")]
     pub limit_ms: u64,
     /// As in `millet.admin.v1.WriteOptions`: the same id again at the same node is answered with what the first one
@@ -5706,6 +5794,9 @@ impl ::prost::Name for BackupRequest {
 pub struct BackupPiece {
     #[prost(bytes = "bytes", tag = "1")]
     pub data: ::prost::bytes::Bytes,
+    /// about the size of the whole backup; 0: not known
+    #[prost(uint64, tag = "2")]
+    pub total_bytes: u64,
 }
 impl ::prost::Name for BackupPiece {
     const NAME: &'static str = "BackupPiece";

@@ -101,7 +101,7 @@ pub fn force_new_cluster(old: &Path, confirm: &str, new: &NewMember) -> Result<R
     }
     let mut dir = new.open()?;
     let scratch = new.dir.join(SCRATCH);
-    let made = Directory::open(&new.disk, &*new.threads, entropy.next_u64(), old, held.identity(), &scratch)
+    let made = Directory::open(&new.disk, &new.threads, entropy.next_u64(), old, held.identity(), &scratch)
         .and_then(|source| new.remove_files(&scratch).map(|()| source))
         .map_err(unreadable)
         .and_then(|mut source| new.make(&mut source, &mut dir));

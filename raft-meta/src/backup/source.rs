@@ -21,7 +21,7 @@ use crate::{
     engine::{self, EngineKind},
     group::GroupMachine,
     identity::Identity,
-    log::{Wal, WalOptions},
+    log::{LogStore as _, Wal, WalOptions},
     machine::Machine,
     member::{META, STATE},
     meta_group::MetaGroup,
@@ -33,6 +33,8 @@ use crate::{
 const CHUNK: usize = 256 * 1024;
 /// Memory the scratch engine may use for its cache.
 pub(super) const CACHE_BYTES: u64 = 64 * 1024 * 1024;
+/// And for its write buffer.
+const BUFFER_BYTES: usize = 16 * 1024 * 1024;
 
 /// Reads a file sequentially.
 struct FileReader {
@@ -149,30 +151,37 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// Replays the snapshots and log of `old`, and builds the state in `scratch`, which the caller must clear. The only
+    /// Replays the snapshots, checkpoint and log of `old`, and builds the state in `scratch`, which the caller must clear. The only
     /// changes to `old` are a temporary file and, as at any start, the truncation of a torn log tail.
     pub(super) fn open(
         disk: &Arc<dyn Disk>,
-        threads: &dyn Threads,
+        threads: &Arc<dyn Threads>,
         incarnation: u64,
         old: &Path,
         identity: &Identity,
         scratch: &Path,
     ) -> io::Result<Self> {
-        let wal = Wal::open(Arc::clone(disk), threads, &old.join("log"), WalOptions::new(incarnation));
+        let wal = Wal::open(Arc::clone(disk), &**threads, &old.join("log"), WalOptions::new(incarnation));
         let wal = wal.map_err(io::Error::other)?;
         let snapshots = |group| SnapshotFiles::open(Arc::clone(disk), old.join("snapshots"), group);
         let mut meta = MetaGroup::new(|_| ());
         replay(&wal, META, &snapshots(META)?, &mut meta)?;
         let machine = meta.machine().read().clone();
+        let files = snapshots(STATE)?;
+        let purged = wal.state(STATE).purged.map_or(0, |(index, _)| index);
+        let is_redb = EngineKind::Sled.or_found(&**disk, &old.join("state"))? == EngineKind::Redb;
+        if files.current()?.is_none_or(|file| file.applied().index < purged) && is_redb {
+            // Only the engine has the purged entries (S5). A copy takes the rest, which may not be committed.
+            engine::copy(&**disk, &old.join("state"), scratch)?;
+        }
         // redb, whatever the members use: all its files lie on World's disk, where they can be removed.
         let engine = engine::open(EngineKind::Redb, Arc::clone(disk), scratch, CACHE_BYTES)?;
+        let engine = engine::buffered(engine, BUFFER_BYTES, Arc::clone(threads));
         let mut state = StateGroup::open(Arc::clone(&engine))?;
-        let files = snapshots(STATE)?;
-        replay(&wal, STATE, &files, &mut state)?;
+        let drafted = replay(&wal, STATE, &files, &mut state).and_then(|()| files.draft(state.snapshot()?));
+        let (closed, state) = (engine.close(), drafted?);
+        closed?;
         let state_index = state.applied().index;
-        let state = files.draft(state.snapshot()?)?;
-        engine.close()?;
         Ok(Self { machine, identity: identity.clone(), state, state_index })
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::{META, Running, Shared, Step, change_request::PROBE_TIMEOUT};
 use crate::{
     identity::DataDir,
-    machine::{Command, FEATURE_LEVEL},
+    machine::{CHECKPOINT_LEVEL, Command, FEATURE_LEVEL},
 };
 
 /// The polling interval while the level can rise. An upgrade takes minutes.
@@ -40,6 +40,9 @@ pub(super) async fn drive(shared: Weak<Shared>, running: Weak<Running>) {
                 Ok(()) => noted = level,
                 Err(why) => tracing::warn!(level, why, "the feature level is not noted yet; trying again"),
             }
+        }
+        if noted >= CHECKPOINT_LEVEL {
+            member.state.allow_checkpoints();
         }
         // The state machine accepts no level before the cluster is initialized.
         if level < FEATURE_LEVEL && !is_new {

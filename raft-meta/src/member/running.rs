@@ -14,12 +14,12 @@ use super::{
     latency::Latencies,
     presence_state::PresenceState,
     progress::{Progress, meta_group},
-    storage::{Storage, open_log},
+    storage::{Storage, open_log, release},
 };
 use crate::{
     Dial, Process, engine,
     history::Record,
-    identity::{Membership, Start, Starts},
+    identity::{Identity, Membership, Start, Starts},
     log::GroupId,
     machine::{Init, Machine},
     raft::{AdmittedStarts, Contact, Core, Executor, Group, GroupOptions, Inbound, Leadership, Roster},
@@ -71,7 +71,7 @@ pub(crate) struct Running {
     leadership: watch::Receiver<Leadership>,
     inbounds: BTreeMap<u32, Arc<dyn Inbound>>,
     pub(super) rosters: BTreeMap<u32, Arc<dyn Roster>>,
-    /// One backup at a time: each takes as much disk as a snapshot of both groups.
+    /// One backup or fetched copy at a time: each may take as much disk as a snapshot of both groups.
     pub(crate) backups: Arc<Semaphore>,
     /// The condition that the membership change coordinated by this member waits for.
     pub(crate) stage: watch::Sender<String>,
@@ -89,12 +89,11 @@ pub(crate) struct Running {
 
 impl Running {
     /// Recovers log and groups and starts the leader's thread. It leads nothing before
-    /// [`Running::take_part`]. `first`: the data directory has never taken part.
+    /// [`Running::take_part`].
     pub(super) async fn start(
         options: &MemberOptions,
         membership: &Membership,
-        node: NodeId,
-        first: bool,
+        identity: &Identity,
     ) -> io::Result<Self> {
         let cluster: Arc<str> = membership.cluster.as_str().into();
         let starts = Starts::read(&*options.disk, &options.dir, &cluster)?;
@@ -110,14 +109,17 @@ impl Running {
         let machine = meta.machine();
         let (leaves, left) = watch::channel(false);
         let leaves = Arc::new(leaves);
-        let storage = Storage::open(options).await?;
-        let group = |group, files, on_disk| GroupOptions {
+        let (storage, state) = Storage::open(options, identity.level).await?;
+        let reader = state.reader();
+        let peers = BTreeMap::from_iter(starts.others.iter().map(|(id, met)| (*id, met.name.clone())));
+        let group = |group, snapshots, on_disk| GroupOptions {
             group,
             member: membership.member,
             admitted: Arc::clone(&admitted),
             cluster: Arc::clone(&cluster),
             log: Arc::clone(&log),
-            files,
+            snapshots,
+            peers: if group == STATE { peers.clone() } else { BTreeMap::new() },
             threads: Arc::clone(&options.threads),
             dial: options.dial.clone(),
             left: Arc::clone(&leaves),
@@ -126,17 +128,17 @@ impl Running {
             timing: options.timing,
             on_disk,
         };
-        let (meta, state, reader) = storage.start_groups(meta, group).await?;
+        let (meta, state) = storage.start_groups(meta, state, group).await?;
         let (keepalives, keepalives_rx) = mpsc::channel(KEEPALIVES);
         let (admin_commands, admin_rx) = mpsc::channel(ADMIN_COMMANDS);
         // A restored member has a log before its first start.
-        let first = first && meta.log_end().last == 0 && state.log_end().last == 0;
+        let first = !identity.started && meta.log_end().last == 0 && state.log_end().last == 0;
         let founders = membership.founders.iter().map(|(_, addr)| addr.clone()).collect();
         let roster = |group: &Group| Arc::new(group.clone()) as Arc<dyn Roster>;
         let running = Self {
             cluster,
             member: membership.member,
-            node,
+            node: identity.node,
             name: options.addr.clone(),
             dial: options.dial.clone(),
             admitted,
@@ -329,10 +331,11 @@ impl Running {
             let engine = Arc::clone(&self.engine);
             let closed = self.readers.run(move || engine.close()).await.and_then(|closed| closed);
             if let Err(e) = closed {
-                tracing::warn!(error = %e, "the state engine did not close cleanly; it is rebuilt at the next start");
+                tracing::warn!(error = %e, "the state engine did not close cleanly");
                 drive::fail(&self.fail, format!("the state engine did not close: {e}"));
             }
         }
+        release(&*self.engine);
         self.core.stop().await;
         self.failed.borrow().clone().map_or(Ok(()), Err)
     }

@@ -53,8 +53,8 @@ impl Shared {
             return Ok(running);
         }
         let failed = |source| MemberError::Storage { dir: self.options.dir.clone(), source };
-        let first = !self.identity.lock().started;
-        let running = Running::start(&self.options, membership, self.node(), first).await.map_err(failed)?;
+        let identity = self.identity.lock().clone();
+        let running = Running::start(&self.options, membership, &identity).await.map_err(failed)?;
         let running = Arc::new(running);
         // Save this before any vote request can arrive.
         self.noted(DataDir::started)?;

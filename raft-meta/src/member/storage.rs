@@ -9,14 +9,15 @@ use tokio::sync::watch;
 use super::{
     MemberOptions, drive,
     groups::{META, STATE},
-    snapshot_repair::repair_snapshot,
+    snapshot_repair::{repair_snapshot, write_from},
 };
 use crate::{
-    engine::{self, Memtable},
+    engine::{self, Engine, EngineKind},
     log::{GroupId, LogStore, SyncTimes, Wal, WalOptions},
+    machine::CHECKPOINT_LEVEL,
     meta_group::MetaGroup,
-    raft::{Executor, Group, GroupOptions, SnapshotFiles},
-    state::{StateGroup, StateReader},
+    raft::{Executor, Group, GroupOptions, SnapshotFiles, Snapshots},
+    state::StateGroup,
 };
 
 /// Memory the state engine may use for its cache.
@@ -30,60 +31,84 @@ const PREPARE_BYTES: u64 = 4 << 20;
 
 /// The snapshots of both groups, and the state engine with its reader thread.
 pub(super) struct Storage {
-    meta_files: Arc<SnapshotFiles>,
-    state_files: Arc<SnapshotFiles>,
-    pub(super) engine: Arc<dyn engine::Engine>,
+    meta_snapshots: Arc<Snapshots>,
+    state_snapshots: Arc<Snapshots>,
+    pub(super) engine: Arc<dyn Engine>,
     pub(super) readers: Executor,
-    memory: Option<u64>,
 }
 
 impl Storage {
-    /// Verifies the snapshots, repairs a damaged one of the `state` group, and opens the engine.
-    pub(super) async fn open(options: &MemberOptions) -> io::Result<Self> {
-        let (kind, disk, dir) = (options.engine, Arc::clone(&options.disk), options.dir.join("state"));
-        let snapshots = options.dir.join("snapshots");
-        // Snapshots first: opening the engine breaks its seal, and the engine may hold the only other copy.
-        let meta_files = Arc::new(SnapshotFiles::open(Arc::clone(&disk), snapshots.clone(), META)?);
-        let (state_files, damage) = SnapshotFiles::open_damaged(Arc::clone(&disk), snapshots, STATE)?;
-        let state_files = Arc::new(state_files);
-        let readers = Executor::thread(&*options.threads, "state-read")?;
-        if let Some(damage) = damage {
-            let (files, disk, dir) = (Arc::clone(&state_files), Arc::clone(&disk), options.dir.clone());
-            readers.run(move || repair_snapshot(kind, &disk, &dir, &files, damage)).await??;
+    /// Verifies the snapshots, and opens the `state` group's machine. `level` is the directory's feature level.
+    pub(super) async fn open(options: &MemberOptions, level: u32) -> io::Result<(Self, StateGroup)> {
+        // Snapshots first: opening sled breaks its seal, and it may hold the only other copy.
+        let meta_files = SnapshotFiles::open(Arc::clone(&options.disk), options.dir.join("snapshots"), META)?;
+        let (readers, own) = (Executor::thread(&*options.threads, "state-read")?, options.clone());
+        // On the reader thread, because opening reads a whole snapshot file and a whole sled.
+        let (state_files, state) = readers.run(move || open_state(&own)).await??;
+        let meta_snapshots = Snapshots::new(meta_files, None, Arc::clone(&options.threads));
+        let state_snapshots = Snapshots::new(state_files, state.checkpointer(), Arc::clone(&options.threads));
+        if level >= CHECKPOINT_LEVEL {
+            state_snapshots.allow_checkpoints();
         }
-        let memory = options.threads.memory();
-        let cache_bytes = limits::share(ENGINE_CACHE_BYTES, memory, CACHE_PART);
-        // On the reader thread, because opening reads the whole closed engine.
-        let engine = readers.run(move || engine::open(kind, disk, &dir, cache_bytes as u64)).await??;
-        let engine = Arc::new(Memtable::over(engine, MEMTABLE_BYTES));
-        Ok(Self { meta_files, state_files, engine, readers, memory })
+        Ok((Self { meta_snapshots, state_snapshots, engine: state.engine(), readers }, state))
     }
 
     /// Recovers `meta`, then `state`. `options` takes a group's id, its snapshots, and whether its machine is on disk.
     pub(super) async fn start_groups(
         &self,
         meta: MetaGroup,
-        options: impl Fn(GroupId, Arc<SnapshotFiles>, bool) -> GroupOptions,
-    ) -> io::Result<(Group, Group, StateReader)> {
+        state: StateGroup,
+        options: impl Fn(GroupId, Arc<Snapshots>, bool) -> GroupOptions,
+    ) -> io::Result<(Group, Group)> {
         let opened = self.engine.mark()?;
         let groups = async {
-            let state = StateGroup::open_within(Arc::clone(&self.engine), self.memory)?;
-            let reader = state.reader();
-            let meta = Group::start(options(META, Arc::clone(&self.meta_files), false), meta).await?;
-            let state = Group::start(options(STATE, Arc::clone(&self.state_files), true), state).await?;
-            Ok((meta, state, reader))
+            let meta = Group::start(options(META, Arc::clone(&self.meta_snapshots), false), meta).await?;
+            let state = Group::start(options(STATE, Arc::clone(&self.state_snapshots), true), state).await?;
+            Ok((meta, state))
         };
-        groups.await.inspect_err(|_| close_unchanged(&*self.engine, opened))
+        groups.await.inspect_err(|_| {
+            close_unchanged(&*self.engine, opened);
+            release(&*self.engine);
+        })
+    }
+}
+
+/// Opens the engine that the directory has, and repairs a damaged snapshot from it.
+fn open_state(options: &MemberOptions) -> io::Result<(SnapshotFiles, StateGroup)> {
+    let (disk, dir) = (&options.disk, options.dir.join("state"));
+    let kind = options.engine.or_found(&**disk, &dir)?;
+    if kind != options.engine {
+        tracing::warn!(engine = ?kind, "this data directory keeps its engine: node.state_engine is for new ones (docs/operate/engines.md)");
+    }
+    let (files, mut damage) =
+        SnapshotFiles::open_damaged(Arc::clone(disk), options.dir.join("snapshots"), STATE)?;
+    if let Some(damage) = damage.take_if(|_| kind == EngineKind::Sled) {
+        repair_snapshot(disk, &options.dir, &files, damage)?;
+    }
+    let memory = options.threads.memory();
+    let cache_bytes = limits::share(ENGINE_CACHE_BYTES, memory, CACHE_PART);
+    let engine = engine::open(kind, Arc::clone(disk), &dir, cache_bytes as u64)?;
+    if let Some(damage) = damage {
+        write_from(&engine, &files, damage)?;
+    }
+    let engine = engine::buffered(engine, MEMTABLE_BYTES, Arc::clone(&options.threads));
+    Ok((files, StateGroup::open_within(engine, memory)?))
+}
+
+/// Stops a checkpoint that is still under way, before the data directory is unlocked.
+pub(super) fn release(engine: &dyn Engine) {
+    if let Some(checkpoints) = engine.checkpoints() {
+        checkpoints.release();
     }
 }
 
 /// Closes the engine again after a failed start, if it is unchanged, so that a later start can reuse it. Every change
 /// moves the mark. An engine without a mark is empty.
-fn close_unchanged(engine: &dyn engine::Engine, opened: Option<Bytes>) {
+fn close_unchanged(engine: &dyn Engine, opened: Option<Bytes>) {
     if opened.is_some()
         && let Err(e) = engine.mark().and_then(|mark| if mark == opened { engine.close() } else { Ok(()) })
     {
-        tracing::warn!(error = %e, "the state engine did not close cleanly; it is rebuilt at the next start");
+        tracing::warn!(error = %e, "the state engine did not close cleanly");
     }
 }
 

@@ -1,8 +1,8 @@
 //! Triggers a group's snapshots and purges its log: when the log is large (`log_size`), and every few hours, so that
-//! erased data leaves the disk of a quiet member too. openraft purges only what a snapshot file holds (R19).
+//! erased data leaves the disk of a quiet member too. openraft purges only what a snapshot holds (R19, S1).
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -12,15 +12,17 @@ use tokio::{sync::oneshot, time::sleep};
 
 use super::{
     codec::ours,
-    files::SnapshotFiles,
     log_size::{LogSize, byte_limit},
     machine::Machine,
+    snapshots::Snapshots,
     types::Cfg,
 };
 use crate::log::{GroupId, LogStore};
 
 /// The log keeps one part in so many of its limits behind a snapshot, for followers that lag.
 pub(super) const TAIL_PART: u64 = 4;
+/// While a member is further behind, its leader keeps a log as large as the store: a restart must not cost a whole copy.
+const LAG_ENTRIES: u64 = 64;
 /// The first cut after a start comes early, because the age of the log is unknown.
 const FIRST_CUT: Duration = Duration::from_secs(3600);
 /// The log may move an old entry into the newest segment, which the next cut removes. Two cuts fit well into a day.
@@ -36,9 +38,9 @@ pub struct GroupSize {
     pub group: u32,
     /// The bytes of the entries in the log.
     pub log_bytes: u64,
-    /// The bytes of the current snapshot; 0 without one.
+    /// The bytes of the snapshot file; 0 without one.
     pub snapshot_bytes: u64,
-    /// Snapshots written or received since the member started.
+    /// Snapshots and checkpoints that have cut the log since the member started.
     pub snapshots: u64,
 }
 
@@ -47,7 +49,7 @@ pub(super) struct Compaction {
     pub(super) group: GroupId,
     /// Weak, because the log holds its folder's lock until it is dropped.
     pub(super) log: Weak<dyn LogStore>,
-    pub(super) files: Arc<SnapshotFiles>,
+    pub(super) snapshots: Arc<Snapshots>,
     pub(super) log_size: Arc<Mutex<LogSize>>,
 }
 
@@ -72,8 +74,8 @@ impl Compaction {
         GroupSize {
             group: self.group.0,
             log_bytes: self.bytes(0, u64::MAX - 1),
-            snapshot_bytes: self.files.bytes(),
-            snapshots: self.files.kept(),
+            snapshot_bytes: self.snapshots.files.bytes(),
+            snapshots: self.snapshots.count(),
         }
     }
 
@@ -91,14 +93,15 @@ impl Compaction {
     ) -> Result<(), Fatal<Cfg>> {
         let now = Position::of(raft);
         let before = std::mem::replace(seen, now);
+        self.note_members(raft);
         // openraft ignores the trigger while it writes a snapshot, so every new position repeats it.
-        if now != before && self.files.is_due(&self.log_size) {
+        if now != before && self.snapshots.is_due(&self.log_size) {
             raft.trigger().snapshot().await?;
         }
         if now.snapshot > before.snapshot {
             // By itself, openraft keeps a fixed number of entries, whatever their size.
             let usual = (self.log_size.lock().every / TAIL_PART).min(now.snapshot);
-            let (mut kept, limit) = (usual, byte_limit(self.files.bytes()) / TAIL_PART);
+            let (mut kept, limit) = (usual, byte_limit(self.snapshots.files.bytes()) / TAIL_PART);
             while self.bytes(now.snapshot - kept, now.snapshot) > limit {
                 kept /= 2;
             }
@@ -107,6 +110,23 @@ impl Compaction {
             }
         }
         Ok(())
+    }
+
+    fn note_members(&self, raft: &Raft<Cfg, Machine>) {
+        if self.snapshots.engine.is_none() {
+            return;
+        }
+        let metrics = raft.metrics();
+        let m = metrics.borrow_watched();
+        // The first metrics may have no members yet.
+        if let Some(voters) =
+            m.membership_config.membership().get_joint_config().iter().map(|set| set.len()).max()
+        {
+            self.snapshots.has_peers.store(voters > 1, Relaxed);
+        }
+        let applied = m.last_applied.map_or(0, |id| id.index);
+        let mut matched = m.replication.iter().flatten().map(|(_, id)| id.map_or(0, |id| id.index));
+        self.snapshots.is_awaited.store(matched.any(|index| index + LAG_ENTRIES < applied), Relaxed);
     }
 
     /// Cuts the whole log again and again, until the group stops.

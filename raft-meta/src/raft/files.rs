@@ -1,12 +1,12 @@
 //! Snapshot files of one group: checksummed, written under another name, synced, renamed, folder
-//! synced. The Raft log is purged only up to the file that is current (R19).
+//! synced. `snapshots` decides whether a group keeps one.
 
 use std::{
     io::{self, Read, Write},
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
 };
 
@@ -15,7 +15,6 @@ use millet_core::world::{Disk, DiskFile};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::log_size::{LogSize, has_room};
 use crate::{
     group::{Applied, SnapshotSource},
     log::GroupId,
@@ -26,13 +25,11 @@ const MAGIC: &[u8; 8] = b"MLTSNAP\x01";
 /// Magic, index, lengths of log id and membership.
 const HEAD: usize = 8 + 8 + 4 + 4;
 /// Length of everything before the foot, checksum of the same.
-const FOOT: u64 = 16;
+pub(super) const FOOT: u64 = 16;
 /// Bytes read or written at once.
 const CHUNK: usize = 256 * 1024;
 /// A file is synced after so many bytes. One sync of a whole large snapshot would hold up the syncs of the log.
 const SYNC_BYTES: u64 = 16 << 20;
-/// Log id and membership are small; more is damage.
-const MARK_BYTES: usize = 1024 * 1024;
 
 /// The snapshot files of one group in one folder.
 pub(crate) struct SnapshotFiles {
@@ -46,8 +43,8 @@ pub(crate) struct SnapshotFiles {
     kept: AtomicU64,
     /// Numbers the temporary files, so that their names never collide.
     next: AtomicU64,
-    /// Counts the snapshots being sent. The pointer also identifies the files of this folder.
-    home: Arc<AtomicUsize>,
+    /// The pointer identifies the files of this folder.
+    home: Arc<()>,
 }
 
 /// A newest snapshot that cannot be used.
@@ -67,7 +64,7 @@ pub(crate) struct SnapshotFile {
 struct Open {
     /// Set for a temporary file, which is removed with its last handle unless it was made current.
     unkept: Option<Arc<dyn Disk>>,
-    home: Arc<AtomicUsize>,
+    home: Arc<()>,
     file: Box<dyn DiskFile>,
     path: PathBuf,
     applied: Applied,
@@ -75,15 +72,6 @@ struct Open {
     len: u64,
     /// The verified checksum of everything before the footer.
     checksum: u64,
-}
-
-/// Marks a snapshot as being sent to another member.
-pub(crate) struct Lent(SnapshotFile);
-
-impl Drop for Lent {
-    fn drop(&mut self) {
-        self.0.inner.home.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 impl std::fmt::Debug for SnapshotFile {
@@ -108,7 +96,7 @@ impl SnapshotFiles {
         group: GroupId,
     ) -> io::Result<(Self, Option<Damage>)> {
         disk.create_dir(&dir)?;
-        let home = Arc::new(AtomicUsize::new(0));
+        let home = Arc::new(());
         let (prefix, mut found) = (format!("snapshot-{}-", group.0), Vec::new());
         for name in disk.list(&dir)? {
             if name.starts_with(&format!("writing-{}-", group.0)) {
@@ -150,12 +138,17 @@ impl SnapshotFiles {
         self.kept.load(Ordering::Relaxed)
     }
 
-    /// Whether a log of this size needs a snapshot. It may wait while one, current or older, is being sent.
-    pub(super) fn is_due(&self, log: &Mutex<LogSize>) -> bool {
-        let (log, bytes, is_lent) = (*log.lock(), self.bytes(), self.home.load(Ordering::Relaxed) > 0);
-        // The first test spares most entries the system call.
-        log.is_full(bytes, false)
-            && log.is_full(bytes, is_lent && has_room(bytes, self.disk.free_bytes(&self.dir)))
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        self.disk.free_bytes(&self.dir)
+    }
+
+    /// Removes the current file, unless it includes entries after `index`. If a crash brings it back, it does no harm.
+    pub(super) fn remove_up_to(&self, index: u64) -> io::Result<()> {
+        let mut current = self.current.lock();
+        let Some(old) = current.take_if(|file| file.applied().index <= index) else { return Ok(()) };
+        self.bytes.store(0, Ordering::Relaxed);
+        drop(current);
+        self.disk.remove(&old.inner.path).map_err(named(&old.inner.path))
     }
 
     /// Writes a snapshot and makes it current, unless a newer one is.
@@ -230,7 +223,7 @@ impl SnapshotFiles {
     }
 }
 
-fn head(applied: &Applied) -> Bytes {
+pub(super) fn head(applied: &Applied) -> Bytes {
     let mut b = BytesMut::with_capacity(HEAD + applied.log_id.len() + applied.membership.len());
     b.put_slice(MAGIC);
     b.put_u64_le(applied.index);
@@ -241,7 +234,7 @@ fn head(applied: &Applied) -> Bytes {
     b.freeze()
 }
 
-fn foot(len: u64, hash: u64) -> Bytes {
+pub(super) fn foot(len: u64, hash: u64) -> Bytes {
     let mut b = BytesMut::with_capacity(16);
     b.put_u64_le(len);
     b.put_u64_le(hash);
@@ -272,7 +265,7 @@ impl Drop for Open {
 }
 
 /// Opens a snapshot file and checks all of it.
-fn open(disk: &dyn Disk, path: &Path, home: &Arc<AtomicUsize>) -> io::Result<SnapshotFile> {
+fn open(disk: &dyn Disk, path: &Path, home: &Arc<()>) -> io::Result<SnapshotFile> {
     open_as(disk, path, home, None, None)
 }
 
@@ -280,7 +273,7 @@ fn open(disk: &dyn Disk, path: &Path, home: &Arc<AtomicUsize>) -> io::Result<Sna
 fn open_as(
     disk: &dyn Disk,
     path: &Path,
-    home: &Arc<AtomicUsize>,
+    home: &Arc<()>,
     unkept: Option<Arc<dyn Disk>>,
     known: Option<u64>,
 ) -> io::Result<SnapshotFile> {
@@ -327,32 +320,22 @@ fn checksum_of(file: &dyn DiskFile, body: u64) -> io::Result<u64> {
 }
 
 fn read_head(file: &dyn DiskFile, path: &Path, body: u64) -> io::Result<(Applied, u64)> {
-    let mut head = [0; HEAD];
-    file.read_at(0, &mut head)?;
-    let mut head = &head[..];
-    if &head.copy_to_bytes(8)[..] != MAGIC {
-        return Err(damaged(path, "not a snapshot, or of another version"));
-    }
-    let index = head.get_u64_le();
-    let (id, members) = (head.get_u32_le() as usize, head.get_u32_le() as usize);
-    let content = (HEAD + id + members) as u64;
-    if id > MARK_BYTES || members > MARK_BYTES || content > body {
-        return Err(damaged(path, "header"));
-    }
-    let mut marks = vec![0; id + members];
-    file.read_at(HEAD as u64, &mut marks)?;
-    let mut log_id = Bytes::from(marks);
-    let membership = log_id.split_off(id);
-    Ok((Applied { index, log_id, membership }, content))
+    // Log id and membership are small; more is damage.
+    let mut start = vec![0; usize::try_from(body).map_or(CHUNK, |body| body.min(CHUNK))];
+    file.read_at(0, &mut start)?;
+    let head = parse_head(&start).ok_or_else(|| damaged(path, "not a snapshot, or of another version"))?;
+    Ok((head.0, head.1 as u64))
+}
+
+/// The reverse of [`head`], and the head's length.
+pub(super) fn parse_head(start: &[u8]) -> Option<(Applied, usize)> {
+    let mut rest = start.strip_prefix(MAGIC).filter(|_| start.len() >= HEAD)?;
+    let (index, id, members) = (rest.get_u64_le(), rest.get_u32_le() as usize, rest.get_u32_le() as usize);
+    let mut take = |bytes| rest.split_off(..bytes).map(Bytes::copy_from_slice);
+    Some((Applied { index, log_id: take(id)?, membership: take(members)? }, HEAD + id + members))
 }
 
 impl SnapshotFile {
-    /// Marks the snapshot as being sent, until the guard is dropped.
-    pub(crate) fn lend(&self) -> Lent {
-        self.inner.home.fetch_add(1, Ordering::Relaxed);
-        Lent(self.clone())
-    }
-
     /// The last entry that the snapshot includes.
     pub(crate) fn applied(&self) -> &Applied {
         &self.inner.applied
@@ -363,7 +346,7 @@ impl SnapshotFile {
         self.inner.len
     }
 
-    /// A piece of the file, for another member; empty at its end.
+    /// A piece of the file; empty at its end.
     pub(crate) fn piece(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let n = usize::try_from(self.inner.len.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes);
         let mut piece = vec![0; n];
@@ -405,7 +388,7 @@ impl Read for Content {
 /// A snapshot file being written. Dropped unfinished, it is removed.
 pub(crate) struct Incoming {
     disk: Arc<dyn Disk>,
-    home: Arc<AtomicUsize>,
+    home: Arc<()>,
     file: Option<Box<dyn DiskFile>>,
     path: PathBuf,
     buffer: BytesMut,

@@ -22,12 +22,13 @@ use super::{
     codec::ours,
     compaction::{Compaction, GroupSize, Position, TAIL_PART},
     contact::{Contact, Contacts},
-    files::SnapshotFiles,
     heartbeat::{Grid, beat},
     inbound::{GroupInbound, Inbound},
     log::Log,
-    machine::{Executor, Machine, settle},
+    machine::{Executor, Machine},
     network::{Factory, Left, Origin},
+    recovery::Recovery,
+    snapshots::Snapshots,
     types::{Blob, Cfg, LeaderId},
 };
 use crate::{
@@ -92,7 +93,9 @@ pub(crate) struct GroupOptions {
     pub(crate) cluster: Arc<str>,
     pub(crate) log: Arc<dyn LogStore>,
     /// Already opened, and thereby verified, before the start changes anything.
-    pub(crate) files: Arc<SnapshotFiles>,
+    pub(crate) snapshots: Arc<Snapshots>,
+    /// The addresses of the members that can give a copy of a lost state.
+    pub(crate) peers: BTreeMap<u64, String>,
     pub(crate) threads: Arc<dyn Threads>,
     pub(crate) dial: Dial,
     /// Set when another member says that this one has left.
@@ -148,7 +151,7 @@ pub(crate) struct Group {
     pub(super) raft: Opaque<Raft<Cfg, Machine>>,
     pub(super) machine: Arc<Mutex<dyn GroupMachine>>,
     pub(super) member: u64,
-    core: Core,
+    pub(super) core: Core,
     leadership: watch::Receiver<Leadership>,
     pub(super) inbound: Arc<GroupInbound>,
     /// The end of the log when it was opened.
@@ -176,7 +179,6 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         allow_log_reversion: Some(false),
         max_payload_entries: 512,
         max_append_entries: Some(1_024),
-        install_snapshot_timeout: 120_000,
         // `compaction` triggers them.
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: options.snapshot_every * 2,
@@ -198,23 +200,13 @@ impl Group {
     /// [`Group::take_part`].
     pub(crate) async fn start(options: GroupOptions, machine: impl GroupMachine) -> io::Result<Self> {
         let config = Arc::new(config(&options)?);
-        let files = options.files;
+        let snapshots = options.snapshots;
         let machine: Arc<Mutex<dyn GroupMachine>> = Arc::new(Mutex::new(machine));
         let executor = match options.on_disk {
             true => Executor::thread(&*options.threads, &format!("apply-{}", options.group.0))?,
             false => Executor::Inline,
         };
-        let (log, settled, on) = (Arc::clone(&options.log), Arc::clone(&machine), Arc::clone(&files));
-        let id = options.group;
-        executor.run(move || settle(&*log, id, &on, &mut *settled.lock())).await??;
-        let adapter =
-            Machine::new(Arc::clone(&machine), executor, Arc::clone(&files), Arc::clone(&options.threads));
-        let (log, log_size) = (Arc::downgrade(&options.log), Arc::clone(&adapter.log_size));
-        let compaction = Arc::new(Compaction { group: id, log, files: Arc::clone(&files), log_size });
-        let snapshot = files.current()?.map_or(0, |file| file.applied().index);
-        let applied = machine.lock().applied().index;
-        compaction.resume(options.snapshot_every, snapshot, applied);
-        let log = Log::open(Arc::clone(&options.log), options.group)?;
+        let mut log = Log::open(Arc::clone(&options.log), options.group)?;
         let opened = log.opened();
         let origin = Origin {
             cluster: Arc::clone(&options.cluster),
@@ -222,8 +214,28 @@ impl Group {
             group: options.group,
             admitted: options.admitted,
         };
+        let (dial, peers) = (&options.dial, &options.peers);
+        Recovery {
+            origin: &origin,
+            log: &options.log,
+            snapshots: &snapshots,
+            machine: &machine,
+            dial,
+            peers,
+        }
+        .run(&mut log)
+        .await?;
+        let adapter = Machine::new(Arc::clone(&machine), executor, Arc::clone(&snapshots));
+        let compaction = Arc::new(Compaction {
+            group: options.group,
+            log: Arc::downgrade(&options.log),
+            snapshots: Arc::clone(&snapshots),
+            log_size: Arc::clone(&adapter.log_size),
+        });
+        compaction.resume(options.snapshot_every, snapshots.index()?, machine.lock().applied().index);
         let book = options.dial.book().clone();
-        let factory = Factory { origin, dial: options.dial, left: options.left };
+        let factory =
+            Factory { origin, dial: options.dial, left: options.left, snapshots: Arc::clone(&snapshots) };
         let (member, core) = (options.member, options.core.clone());
         let started = core.run(async move { Raft::new(member, config, factory, log, adapter).await }).await?;
         let raft = started
@@ -233,13 +245,7 @@ impl Group {
         core.spawn(beat(raft.clone(), options.timing, core.grid).map(drop));
         core.spawn(Arc::clone(&compaction).cut_regularly(raft.clone()).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
-        let inbound = GroupInbound {
-            raft: Opaque::new(raft.clone()),
-            files,
-            threads: options.threads,
-            contacts,
-            stops,
-        };
+        let inbound = GroupInbound { raft: Opaque::new(raft.clone()), snapshots, contacts, stops };
         let inbound = Arc::new(inbound);
         let raft = Opaque::new(raft);
         Ok(Self { raft, machine, member, core, leadership, inbound, opened, book, compaction })
@@ -328,7 +334,12 @@ impl Group {
     }
 
     pub(crate) fn snapshot_bytes(&self) -> u64 {
-        self.compaction.files.bytes()
+        self.compaction.snapshots.files.bytes()
+    }
+
+    /// See [`Snapshots::allow_checkpoints`].
+    pub(crate) fn allow_checkpoints(&self) {
+        self.compaction.snapshots.allow_checkpoints();
     }
 
     pub(crate) fn size(&self) -> GroupSize {

@@ -1,32 +1,28 @@
 //! Passes other members' messages to a group. Takes and returns bytes, so that the tonic service need not name
 //! openraft.
 
-use std::{io, io::Write as _, sync::Arc};
+use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
-use millet_core::{BoxFuture, world::Threads};
+use millet_core::BoxFuture;
 use millet_proto::wire::SnapshotChunk;
 use openraft::{
     Raft, Snapshot,
     async_runtime::WatchReceiver as _,
     raft::{AppendEntriesRequest, TransferLeaderRequest},
 };
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 use tonic::Status;
 
 use super::{
-    codec,
+    chunks, codec,
     contact::Contacts,
-    files::{SnapshotFile, SnapshotFiles},
-    machine::Machine,
-    network::checksum,
+    machine::{Machine, meta_of},
+    snapshots::{SnapshotData, Snapshots},
     types::{Cfg, LogId, SnapshotMeta, Vote},
 };
 use crate::opaque::Opaque;
-
-/// Pieces of an incoming snapshot that wait for the disk.
-const PIECES: usize = 4;
 
 /// One group's handler of incoming Raft messages. The envelope (cluster, member, group) has been checked.
 pub(crate) trait Inbound: Send + Sync + 'static {
@@ -40,14 +36,14 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn snapshot(
         &self,
         header: Bytes,
+        is_checkpoint: bool,
         chunks: BoxStream<'static, Result<SnapshotChunk, Status>>,
     ) -> BoxFuture<'_, Result<Bytes, Status>>;
 }
 
 pub(super) struct GroupInbound {
     pub(super) raft: Opaque<Raft<Cfg, Machine>>,
-    pub(super) files: Arc<SnapshotFiles>,
-    pub(super) threads: Arc<dyn Threads>,
+    pub(super) snapshots: Arc<Snapshots>,
     pub(super) contacts: Arc<Contacts>,
     /// Set when the group stops. openraft would log any later message as an error.
     pub(super) stops: watch::Sender<bool>,
@@ -103,39 +99,18 @@ impl Inbound for GroupInbound {
     fn snapshot(
         &self,
         header: Bytes,
-        mut chunks: BoxStream<'static, Result<SnapshotChunk, Status>>,
+        is_checkpoint: bool,
+        chunks: BoxStream<'static, Result<SnapshotChunk, Status>>,
     ) -> BoxFuture<'_, Result<Bytes, Status>> {
         Box::pin(async move {
             let (vote, meta) = codec::read::<(Vote, SnapshotMeta)>(&header).map_err(unreadable)?;
-            let (pieces, done) = self.receive().map_err(|e| Status::internal(e.to_string()))?;
-            let mut whole = false;
-            while let Some(chunk) = chunks.next().await {
-                let chunk = chunk?;
-                if checksum(&chunk.data) != chunk.crc {
-                    return Err(Status::data_loss("a piece of the snapshot was damaged on its way"));
-                }
-                whole = chunk.last;
-                if pieces.send(chunk.data).await.is_err() {
-                    break;
-                }
-            }
-            if !whole {
-                return Err(Status::aborted("the snapshot ended early"));
-            }
-            drop(pieces);
-            let file = done.await.map_err(stopped)?.map_err(|e| Status::internal(e.to_string()))?;
-            if super::machine::meta_of(file.applied()).map_err(unreadable)? != meta {
-                return Err(Status::data_loss("the snapshot is not the one that was announced"));
-            }
+            let (meta, snapshot) = self.receive(meta, is_checkpoint, chunks).await?;
             self.is_open()?;
             if let Some(why) = contradicts(&vote, meta.last_log_id, self.raft.watch_commit_progress().get()) {
                 return Err(Status::failed_precondition(why));
             }
-            let answer = self
-                .raft
-                .install_full_snapshot(vote, Snapshot { meta, snapshot: file })
-                .await
-                .map_err(stopped)?;
+            let answer =
+                self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.map_err(stopped)?;
             codec::put(&answer).map_err(unreadable)
         })
     }
@@ -155,26 +130,30 @@ fn contradicts(vote: &Vote, last: Option<LogId>, committed: Option<LogId>) -> Op
     Some(format!("the snapshot ends with {last}, but {committed} is committed here: its leader {above}"))
 }
 
-type Received = oneshot::Receiver<io::Result<SnapshotFile>>;
-
 impl GroupInbound {
-    /// A thread that writes pieces to a file until the sender is dropped. A sender dropped because the
-    /// stream broke leaves a file that is not whole: it fails its check and is removed.
-    fn receive(&self) -> io::Result<(mpsc::Sender<Bytes>, Received)> {
-        let (pieces, mut incoming) = mpsc::channel::<Bytes>(PIECES);
-        let (tx, rx) = oneshot::channel();
-        let files = Arc::clone(&self.files);
-        let body = async move {
-            let mut out = files.incoming();
-            while let (Ok(file), Some(piece)) = (&mut out, incoming.recv().await) {
-                if let Err(e) = file.write_all(&piece) {
-                    out = Err(e);
-                }
+    /// Stores the snapshot that `meta` announces. One from a checkpoint may be newer.
+    async fn receive(
+        &self,
+        meta: SnapshotMeta,
+        is_checkpoint: bool,
+        chunks: BoxStream<'static, Result<SnapshotChunk, Status>>,
+    ) -> Result<(SnapshotMeta, SnapshotData), Status> {
+        if is_checkpoint {
+            // Its sender has the feature level, which a new member may learn only later.
+            self.snapshots.allow_checkpoints();
+            // This member has fetched a copy by itself. openraft answers without reading such a snapshot.
+            if meta.last_log_id <= self.raft.metrics().borrow_watched().last_applied {
+                return Ok((meta, SnapshotData::Checkpoint));
             }
-            drop(tx.send(out.and_then(|file| file.finish())));
-        };
-        self.threads.drive("snapshot-in", Box::pin(body))?;
-        Ok((pieces, rx))
+        }
+        let may_stage = is_checkpoint || self.snapshots.uses_checkpoints();
+        let (applied, data) = chunks::receive(&self.snapshots, may_stage, chunks).await?;
+        match meta_of(&applied).map_err(unreadable)? {
+            found if found == meta || is_checkpoint && found.last_log_id > meta.last_log_id => {
+                Ok((found, data))
+            }
+            _ => Err(Status::data_loss("the snapshot is not the one that was announced")),
+        }
     }
 }
 

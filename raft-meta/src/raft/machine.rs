@@ -1,5 +1,5 @@
 //! openraft's state machine over [`GroupMachine`]: entries are applied in batches, replies leave from
-//! here, snapshots are files. Machines that wait for a disk run on a thread of their own, so that the
+//! here, snapshots are files or checkpoints. Machines that wait for a disk run on a thread of their own, so that the
 //! Raft core never does.
 
 use std::{io, sync::Arc};
@@ -18,14 +18,11 @@ use tokio::sync::{
 
 use super::{
     codec::{self, applied_of},
-    files::{SnapshotFile, SnapshotFiles},
     log_size::LogSize,
+    snapshots::{SnapshotData, Snapshots},
     types::{Blob, Cfg, Entry, LogId, Payload, SnapshotMeta, StoredMembership},
 };
-use crate::{
-    group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
-    log::{GroupId, LogStore},
-};
+use crate::group::{Applied, ApplyEntry, GroupMachine, SnapshotSource};
 
 /// Entries and bytes applied in one go: one engine transaction. More only makes the first ones wait.
 const APPLY_ENTRIES: usize = 256;
@@ -35,7 +32,7 @@ const APPLY_BYTES: usize = 4 * 1024 * 1024;
 const JOBS: usize = 8;
 
 type Job = Box<dyn FnOnce() + Send>;
-pub(crate) type OurSnapshot = openraft::type_config::alias::SnapshotOf<Cfg, SnapshotFile>;
+pub(crate) type OurSnapshot = openraft::type_config::alias::SnapshotOf<Cfg, SnapshotData>;
 
 /// Where a machine's work runs.
 pub(crate) enum Executor {
@@ -84,8 +81,7 @@ impl Executor {
 pub(crate) struct Machine {
     machine: Arc<Mutex<dyn GroupMachine>>,
     executor: Executor,
-    files: Arc<SnapshotFiles>,
-    threads: Arc<dyn Threads>,
+    snapshots: Arc<Snapshots>,
     pub(super) log_size: Arc<Mutex<LogSize>>,
 }
 
@@ -93,10 +89,9 @@ impl Machine {
     pub(super) fn new(
         machine: Arc<Mutex<dyn GroupMachine>>,
         executor: Executor,
-        files: Arc<SnapshotFiles>,
-        threads: Arc<dyn Threads>,
+        snapshots: Arc<Snapshots>,
     ) -> Self {
-        Self { machine, executor, files, threads, log_size: Arc::default() }
+        Self { machine, executor, snapshots, log_size: Arc::default() }
     }
 
     async fn apply_batch(&self, batch: Vec<(Entry, Option<ApplyResponder<Cfg>>)>) -> io::Result<()> {
@@ -128,14 +123,18 @@ impl Machine {
     async fn builder(&self) -> Builder {
         let covered = self.log_size.lock().reset();
         let machine = Arc::clone(&self.machine);
-        let source = self.executor.run(move || machine.lock().snapshot()).await.and_then(|source| source);
+        let uses_checkpoints = self.snapshots.uses_checkpoints();
+        let begin = move || match uses_checkpoints {
+            true => Ok(Source::Checkpoint(machine.lock().applied())),
+            false => machine.lock().snapshot().map(Source::File),
+        };
+        let source = self.executor.run(begin).await.and_then(|source| source);
         Builder {
             source: Mutex::new(Some(source)),
             covered,
             log_size: Arc::clone(&self.log_size),
             machine: Arc::clone(&self.machine),
-            files: Arc::clone(&self.files),
-            threads: Arc::clone(&self.threads),
+            snapshots: Arc::clone(&self.snapshots),
         }
     }
 }
@@ -166,12 +165,15 @@ pub(super) fn meta_of(applied: &Applied) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta { last_log_id: codec::log_id(&applied.log_id)?, last_membership })
 }
 
-fn to_snapshot(file: SnapshotFile) -> io::Result<OurSnapshot> {
-    Ok(Snapshot { meta: meta_of(file.applied())?, snapshot: file })
+fn current(snapshots: &Snapshots) -> io::Result<Option<OurSnapshot>> {
+    snapshots
+        .current()?
+        .map(|(applied, snapshot)| Ok(Snapshot { meta: meta_of(&applied)?, snapshot }))
+        .transpose()
 }
 
 impl RaftStateMachine<Cfg> for Machine {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = SnapshotData;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -209,7 +211,7 @@ impl RaftStateMachine<Cfg> for Machine {
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         // A repeated trigger may arrive after the snapshot that it asked for.
-        if !force && !self.files.is_due(&self.log_size) {
+        if !force && !self.snapshots.is_due(&self.log_size) {
             return None;
         }
         Some(self.builder().await)
@@ -222,31 +224,17 @@ impl RaftStateMachine<Cfg> for Machine {
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: SnapshotFile,
+        snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
-        let (applied, machine, files) =
-            (applied_of(meta)?, Arc::clone(&self.machine), Arc::clone(&self.files));
-        let install = move || {
-            // Keep the file first: once the machine is restored, the log below the snapshot may be purged.
-            let kept = files.keep(snapshot)?;
-            // `keep` returns the current snapshot if that is newer. Its rows do not match `applied`.
-            if kept.applied().index != applied.index {
-                let why = format!(
-                    "a snapshot of entry {} is to be installed, but that of entry {} is here",
-                    applied.index,
-                    kept.applied().index
-                );
-                return Err(io::Error::new(io::ErrorKind::InvalidData, why));
-            }
-            machine.lock().restore(applied, kept.content()?)
-        };
-        self.executor.run(install).await??;
+        let (applied, machine, snapshots) =
+            (applied_of(meta)?, Arc::clone(&self.machine), Arc::clone(&self.snapshots));
+        self.executor.run(move || snapshots.install(applied, snapshot, &mut *machine.lock())).await??;
         self.log_size.lock().reset();
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<OurSnapshot>, io::Error> {
-        self.files.current()?.map(to_snapshot).transpose()
+        current(&self.snapshots)
     }
 }
 
@@ -257,40 +245,44 @@ fn size(entry: &Entry) -> usize {
     }
 }
 
-/// Writes one snapshot to a file, on its own thread.
+/// The state that a snapshot is made of.
+enum Source {
+    File(Box<dyn SnapshotSource>),
+    Checkpoint(Applied),
+}
+
+/// Makes one snapshot, on its own thread.
 pub(crate) struct Builder {
-    source: Mutex<Option<io::Result<Box<dyn SnapshotSource>>>>,
+    source: Mutex<Option<io::Result<Source>>>,
     /// The log that this snapshot covers. It counts in `log_size` again if the snapshot is given up.
     covered: LogSize,
     log_size: Arc<Mutex<LogSize>>,
     machine: Arc<Mutex<dyn GroupMachine>>,
-    files: Arc<SnapshotFiles>,
-    threads: Arc<dyn Threads>,
+    snapshots: Arc<Snapshots>,
 }
 
 /// Writes a snapshot file. An error stops the member, so a source that was outdated by changes or by an installed
-/// snapshot is not an error: the current file is returned. Without one, a new snapshot is written with apply blocked.
+/// snapshot is not an error: the current one stays. Without one, a new snapshot is written with apply blocked.
 fn write(
-    files: &SnapshotFiles,
+    snapshots: &Snapshots,
     machine: &Mutex<dyn GroupMachine>,
     source: Box<dyn SnapshotSource>,
-) -> io::Result<SnapshotFile> {
-    match files.write(source) {
+) -> io::Result<()> {
+    match snapshots.files.write(source) {
         Err(e) if e.kind() == io::ErrorKind::ResourceBusy => {
             tracing::warn!(error = %e, "a snapshot was given up");
-            if let Some(current) = files.current()? {
-                return Ok(current);
+            if snapshots.index()? > 0 {
+                return Ok(());
             }
             let mut machine = machine.lock();
-            let source = machine.snapshot()?;
-            files.write(source)
+            snapshots.files.write(machine.snapshot()?).map(drop)
         }
-        written => written,
+        written => written.map(drop),
     }
 }
 
 impl RaftSnapshotBuilder<Cfg> for Builder {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<OurSnapshot, io::Error> {
         let source = self
@@ -298,44 +290,19 @@ impl RaftSnapshotBuilder<Cfg> for Builder {
             .get_mut()
             .take()
             .ok_or_else(|| io::Error::other("this snapshot was built before"))??;
-        let index = source.applied().index;
-        let (tx, rx) = oneshot::channel();
-        let (files, machine) = (Arc::clone(&self.files), Arc::clone(&self.machine));
-        let work = move || drop(tx.send(write(&files, &machine, source)));
-        self.threads.spawn("snapshot", Box::new(work))?;
-        let file = rx.await.map_err(|_| io::Error::other("the snapshot thread has panicked"))??;
-        if file.applied().index < index {
+        let machine = Arc::clone(&self.machine);
+        let build = move |snapshots: &Snapshots| match source {
+            Source::Checkpoint(applied) => snapshots.checkpoint(&applied).map(|()| applied.index),
+            Source::File(source) => {
+                let index = source.applied().index;
+                write(snapshots, &machine, source).map(|()| index)
+            }
+        };
+        if self.snapshots.on_thread(build).await? > self.snapshots.index()? {
             self.log_size.lock().restore(self.covered);
         }
-        to_snapshot(file)
+        current(&self.snapshots)?.ok_or_else(|| io::Error::other("a checkpoint before the first entry"))
     }
-}
-
-/// Ensures, before a group starts, that a snapshot file covers every entry that openraft will purge (R19). An on-disk
-/// machine may be ahead of a log that lost its unsynced tail. openraft then purges the log up to the machine's index,
-/// and the next power cut may empty the machine.
-pub(super) fn settle(
-    log: &dyn LogStore,
-    group: GroupId,
-    files: &SnapshotFiles,
-    machine: &mut dyn GroupMachine,
-) -> io::Result<()> {
-    let state = log.state(group);
-    let purged = state.purged.as_ref().map_or(0, |(upto, _)| *upto);
-    let last = state.last.as_ref().map_or(purged, |entry| entry.index);
-    let applied = machine.applied().index;
-    let file = files.current()?.map_or(0, |file| file.applied().index);
-    if purged > applied.max(file) {
-        let why = format!(
-            "group {}: the log begins behind entry {purged}, but the state ends at {applied} and the snapshot at {file}: what lies between is lost here; replace this member",
-            group.0
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
-    }
-    if purged > file || applied > last.max(file) {
-        files.write(machine.snapshot()?)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -349,7 +316,8 @@ mod tests {
     use super::*;
     use crate::{
         engine::{self, EngineKind},
-        log::{LogEntry, Wal, WalOptions},
+        log::{GroupId, LogEntry, LogStore as _, Wal, WalOptions},
+        raft::{SnapshotFiles, recovery::settle},
         state::StateGroup,
     };
 
@@ -364,8 +332,9 @@ mod tests {
         StateGroup::open(engine.unwrap()).unwrap()
     }
 
-    fn files(disk: &Arc<dyn Disk>) -> SnapshotFiles {
-        SnapshotFiles::open(Arc::clone(disk), PathBuf::from("/data/snapshots"), GROUP).unwrap()
+    fn snapshots(disk: &Arc<dyn Disk>) -> Arc<Snapshots> {
+        let files = SnapshotFiles::open(Arc::clone(disk), PathBuf::from("/data/snapshots"), GROUP);
+        Snapshots::new(files.unwrap(), None, Arc::new(StdThreads))
     }
 
     fn apply(machine: &mut StateGroup, indexes: std::ops::RangeInclusive<u64>) {
@@ -395,13 +364,13 @@ mod tests {
         let (done, told) = waited();
         wal.append(GROUP, entries, done);
         told.recv().unwrap().unwrap();
-        let (files, mut ahead) = (files(&disk), machine(&disk));
+        let (snapshots, mut ahead) = (snapshots(&disk), machine(&disk));
         apply(&mut ahead, 1..=3);
-        settle(&wal, GROUP, &files, &mut ahead).unwrap();
-        assert!(files.current().unwrap().is_none(), "the log has everything");
+        settle(&wal, GROUP, &snapshots, &mut ahead).unwrap();
+        assert!(snapshots.current().unwrap().is_none(), "the log has everything");
         apply(&mut ahead, 4..=5);
-        settle(&wal, GROUP, &files, &mut ahead).unwrap();
-        assert_eq!(files.current().unwrap().map(|file| file.applied().index), Some(5));
+        settle(&wal, GROUP, &snapshots, &mut ahead).unwrap();
+        assert_eq!(snapshots.index().unwrap(), 5);
 
         // Where it was not so, the member must not start.
         let (done, told) = waited();
@@ -409,7 +378,7 @@ mod tests {
         told.recv().unwrap().unwrap();
         ahead.engine().wipe().unwrap();
         let mut empty = StateGroup::open(ahead.engine()).unwrap();
-        let error = settle(&wal, GROUP, &files, &mut empty).unwrap_err().to_string();
+        let error = settle(&wal, GROUP, &snapshots, &mut empty).unwrap_err().to_string();
         assert!(error.contains("entry 9") && error.contains("replace"), "{error}");
     }
 
@@ -417,10 +386,9 @@ mod tests {
     #[tokio::test]
     async fn a_snapshot_that_came_too_late_does_not_stop_the_member() {
         let disk = disk();
-        let (shared, files) = (Arc::new(Mutex::new(machine(&disk))), Arc::new(files(&disk)));
+        let (shared, snapshots) = (Arc::new(Mutex::new(machine(&disk))), snapshots(&disk));
         apply(&mut shared.lock(), 1..=3);
-        let mut adapter =
-            Machine::new(shared.clone(), Executor::Inline, Arc::clone(&files), Arc::new(StdThreads));
+        let mut adapter = Machine::new(shared.clone(), Executor::Inline, snapshots);
         // The second one is given up for the older first one, so its log still counts.
         for counted in [0, 7] {
             adapter.log_size.lock().grows(7);
@@ -440,16 +408,15 @@ mod tests {
     #[tokio::test]
     async fn r19_a_snapshot_older_than_the_current_one_is_not_installed() {
         let (here, there) = (disk(), disk());
-        let (shared, files) = (Arc::new(Mutex::new(machine(&here))), Arc::new(files(&here)));
+        let (shared, snapshots) = (Arc::new(Mutex::new(machine(&here))), snapshots(&here));
         apply(&mut shared.lock(), 1..=5);
-        files.write(shared.lock().snapshot().unwrap()).unwrap();
+        snapshots.files.write(shared.lock().snapshot().unwrap()).unwrap();
         let mut older = machine(&there);
         apply(&mut older, 1..=3);
-        let older = self::files(&there).write(older.snapshot().unwrap()).unwrap();
-        let threads = Arc::new(StdThreads);
-        let mut adapter = Machine::new(shared.clone(), Executor::Inline, files, threads);
+        let older = self::snapshots(&there).files.write(older.snapshot().unwrap()).unwrap();
+        let mut adapter = Machine::new(shared.clone(), Executor::Inline, snapshots);
         let meta = meta_of(older.applied()).unwrap();
-        let error = adapter.install_snapshot(&meta, older).await.unwrap_err();
+        let error = adapter.install_snapshot(&meta, SnapshotData::File(older)).await.unwrap_err();
         assert!(error.to_string().contains("entry 3") && error.to_string().contains("entry 5"), "{error}");
         assert_eq!(shared.lock().applied().index, 5);
     }

@@ -351,12 +351,14 @@ pub(super) mod tests {
                 .expect("an address")
                 .connect_lazy()
         };
+        let files = SnapshotFiles::open(disk, dir.join("snapshots"), GroupId(0)).expect("fresh");
         let options = GroupOptions {
             group: GroupId(0),
             member: 1,
             cluster: "c1".into(),
             log: Arc::new(wal),
-            files: Arc::new(SnapshotFiles::open(disk, dir.join("snapshots"), GroupId(0)).expect("fresh")),
+            snapshots: crate::raft::Snapshots::new(files, None, threads.clone()),
+            peers: BTreeMap::new(),
             core: Core::start(&*threads).await.expect("a thread"),
             threads,
             dial: crate::Dial::new(dial),

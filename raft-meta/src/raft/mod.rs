@@ -2,10 +2,12 @@
 //! over tonic, and [`Group`], the handle everything else uses.
 
 mod admitted;
+mod chunks;
 mod codec;
 mod commit_notices;
 mod compaction;
 mod contact;
+mod copies;
 mod files;
 mod handle;
 mod heartbeat;
@@ -16,12 +18,15 @@ mod machine;
 mod members;
 mod network;
 mod offline;
+mod recovery;
+mod snapshots;
 #[cfg(test)]
 mod suite;
 
 mod types;
 
 pub(crate) use admitted::AdmittedStarts;
+pub(crate) use chunks::{CHUNK_BYTES, QUEUED_CHUNKS, paced};
 #[cfg(feature = "fuzzing")]
 pub(crate) use codec::any_bytes;
 pub use compaction::GroupSize;
@@ -34,3 +39,4 @@ pub(crate) use machine::Executor;
 pub(crate) use members::{GroupView, Roster};
 pub(crate) use network::{LEFT_HEADER, MESSAGE_BYTES, is_wrong_receiver, wrong_receiver};
 pub(crate) use offline::{Content, Founding, found, replay};
+pub(crate) use snapshots::{SnapshotReader, Snapshots};

@@ -30,17 +30,16 @@ use tonic::{Code, Status, metadata::MetadataValue, transport::Channel};
 
 use super::{
     admitted::AdmittedStarts,
+    chunks::{self, SILENCE},
     codec,
     commit_notices::coalesced,
-    files::SnapshotFile,
     machine::OurSnapshot,
+    snapshots::{SnapshotData, SnapshotReader, Snapshots, Transfer},
     types::{Cfg, Vote},
 };
 use crate::{AddressBook, Dial, log::GroupId};
 
-/// Bytes in one piece of a snapshot.
-const PIECE: usize = 256 * 1024;
-/// The lowest assumed transfer rate of a snapshot, in bytes per second. It extends the timeout of a large snapshot.
+/// The lowest assumed rate at which a receiver fills sled from a snapshot file, in bytes per second.
 const SLOWEST: u64 = 4 << 20;
 /// A follower that has not answered an append for so long is taken for gone; the stream starts anew.
 const APPEND_ANSWER: Duration = Duration::from_secs(2);
@@ -96,6 +95,7 @@ pub(crate) struct Factory {
     pub(crate) origin: Origin,
     pub(crate) dial: Dial,
     pub(crate) left: Left,
+    pub(crate) snapshots: Arc<Snapshots>,
 }
 
 impl RaftNetworkFactory<Cfg> for Factory {
@@ -109,6 +109,7 @@ impl RaftNetworkFactory<Cfg> for Factory {
             dial: self.dial.clone(),
             client: None,
             refused: 0,
+            snapshots: Arc::clone(&self.snapshots),
             left: Arc::clone(&self.left),
             told: Arc::default(),
             kept: Mutex::default(),
@@ -127,6 +128,7 @@ pub(crate) struct MemberConnection {
     client: Option<(String, RaftClient<Channel>)>,
     /// Append streams in a row that could not be opened.
     refused: u32,
+    snapshots: Arc<Snapshots>,
     left: Left,
     /// The address book's version last sent to the member. 0: nothing was sent, or it may have been lost.
     told: Arc<AtomicU64>,
@@ -316,26 +318,21 @@ impl MemberConnection {
     }
 
     /// The chunks of a snapshot: a header, then pieces read as the stream asks for them.
-    fn pieces(
+    fn chunks(
         &self,
         header: Bytes,
-        file: SnapshotFile,
-    ) -> impl Stream<Item = SnapshotChunk> + Send + 'static {
-        let header = self.origin.message(self.to, header);
-        let rest = stream::unfold((file, 0), |(file, offset)| async move {
-            // A read error ends the stream early; the receiver sees no last piece and refuses.
-            let piece = if offset < file.len() { file.piece(offset, PIECE).ok()? } else { return None };
-            let next = offset + piece.len() as u64;
-            let chunk = SnapshotChunk {
-                header: None,
-                crc: checksum(&piece),
-                data: piece.into(),
-                last: next >= file.len(),
-            };
-            Some((chunk, (file, next)))
-        });
-        stream::iter([SnapshotChunk { header: Some(header), data: Bytes::new(), last: false, crc: 0 }])
+        data: SnapshotData,
+        transfer: &Arc<Transfer>,
+    ) -> BoxStream<'static, SnapshotChunk> {
+        let header = Some(self.origin.message(self.to, header));
+        let file = if let SnapshotData::File(file) = data { Some(file) } else { None };
+        let is_checkpoint = file.is_none();
+        let open =
+            move |snapshots: &Snapshots| file.as_ref().map_or_else(|| snapshots.pin(), SnapshotReader::of);
+        let rest = chunks::send(Arc::clone(&self.snapshots), transfer, open);
+        stream::iter([SnapshotChunk { header, is_checkpoint, ..SnapshotChunk::default() }])
             .chain(rest)
+            .boxed()
     }
 }
 
@@ -348,14 +345,19 @@ fn news(book: &AddressBook, told: &AtomicU64) -> Vec<Whereabouts> {
     }
 }
 
-/// The checksum of a snapshot piece on the wire: the low half of xxh3-64.
-#[expect(clippy::cast_possible_truncation, reason = "the low half is the checksum")]
-pub(crate) fn checksum(piece: &[u8]) -> u32 {
-    xxhash_rust::xxh3::xxh3_64(piece) as u32
+/// Ends when the receiver has taken no chunk for longer than it could need to install all that it has.
+async fn stalled(transfer: &Transfer) {
+    loop {
+        let sent = transfer.sent_bytes.load(Ordering::Relaxed);
+        tokio::time::sleep(SILENCE + Duration::from_secs(sent / SLOWEST)).await;
+        if transfer.sent_bytes.load(Ordering::Relaxed) == sent {
+            return;
+        }
+    }
 }
 
 impl RaftNetworkV2<Cfg> for MemberConnection {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = SnapshotData;
 
     async fn append_entries(&mut self, rpc: AppendEntriesRequest<Cfg>, option: RPCOption) -> Answer {
         let mut answers = self.stream_append(stream::iter([rpc]), option).await?;
@@ -398,21 +400,17 @@ impl RaftNetworkV2<Cfg> for MemberConnection {
         vote: Vote,
         snapshot: OurSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<Cfg>, StreamingError<Cfg>> {
         let unreachable = |e: AnyError| StreamingError::Unreachable(Unreachable::new(&e));
         let header = codec::put(&(vote, snapshot.meta)).map_err(|e| unreachable(AnyError::new(&e)))?;
-        let _lent = snapshot.snapshot.lend();
-        let limit = option.hard_ttl() + Duration::from_secs(snapshot.snapshot.len() / SLOWEST);
-        let pieces = self.pieces(header, snapshot.snapshot);
-        let mut client = self.client();
-        let sending = tokio::time::timeout(limit, client.snapshot(pieces));
+        let transfer = self.snapshots.lend(self.to);
+        let (chunks, mut client) = (self.chunks(header, snapshot.snapshot, &transfer), self.client());
         let answer = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            answer = sending => answer,
+            () = stalled(&transfer) => return Err(unreachable(AnyError::error("the snapshot is not being taken"))),
+            answer = client.snapshot(chunks) => answer,
         };
-        let answer =
-            answer.map_err(|_| unreachable(AnyError::error("the snapshot was not taken in time")))?;
         let answer = answer.map_err(|s| unreachable(AnyError::new(&s)))?;
         codec::read(&answer.into_inner().payload).map_err(|e| unreachable(AnyError::new(&e)))
     }

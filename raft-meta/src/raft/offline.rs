@@ -1,19 +1,16 @@
-//! Replays a stopped member's groups, and writes the first files of a recovered cluster (R16). Also takes the snapshots
-//! of running groups for backups.
+//! Replays a stopped member's groups, and writes the first files of a recovered cluster (R16).
 
 use std::{
     collections::BTreeMap,
     io::{self, Write},
-    sync::{Arc, mpsc},
+    sync::mpsc,
 };
 
 use openraft::{BasicNode, Membership};
-use tokio::sync::oneshot;
 
 use super::{
     codec,
-    files::{SnapshotFile, SnapshotFiles},
-    handle::Group,
+    files::SnapshotFiles,
     machine::to_apply,
     types::{LeaderId, LogId, StoredMembership, Vote},
 };
@@ -24,10 +21,8 @@ use crate::{
 
 /// Entries applied at once.
 const STEP: u64 = 64;
-/// Attempts at a backup's snapshot, which fails if too much changes while it is written.
-const DRAFTS: u32 = 3;
 
-/// Applies a group's snapshot and whole log to an empty machine. Entries that are not known to be committed are
+/// Applies a group's snapshot and whole log to a machine. Entries that are not known to be committed are
 /// included, because they may have been acknowledged.
 pub(crate) fn replay<M: GroupMachine>(
     log: &dyn LogStore,
@@ -35,10 +30,11 @@ pub(crate) fn replay<M: GroupMachine>(
     files: &SnapshotFiles,
     machine: &mut M,
 ) -> io::Result<()> {
-    if let Some(file) = files.current()? {
+    if let Some(file) = files.current()?.filter(|file| file.applied().index > machine.applied().index) {
         machine.restore(file.applied().clone(), file.content()?)?;
     }
-    let last = log.state(group).last.map_or(0, |entry| entry.index);
+    let state = log.state(group);
+    let last = state.last.map(|entry| entry.index).or(state.purged.map(|(index, _)| index)).unwrap_or(0);
     loop {
         let next = machine.applied().index + 1;
         if next > last {
@@ -107,25 +103,4 @@ fn durable(run: impl FnOnce(Done)) -> io::Result<()> {
     let (tx, rx) = mpsc::channel();
     run(Box::new(move |result| drop(tx.send(result))));
     rx.recv().map_err(|_| io::Error::other("the log's writer has stopped"))?
-}
-
-impl Group {
-    /// Writes a snapshot of the current state to a temporary file, which is removed with its last handle.
-    pub(crate) async fn draft(&self) -> io::Result<SnapshotFile> {
-        let (tx, rx) = oneshot::channel();
-        let (machine, files) = (Arc::clone(&self.machine), Arc::clone(&self.inbound.files));
-        let work = move || {
-            let mut tries = 1;
-            loop {
-                // A separate statement, so that the lock is released while the file is written.
-                let source = machine.lock().snapshot();
-                match source.and_then(|source| files.draft(source)) {
-                    Err(e) if e.kind() == io::ErrorKind::ResourceBusy && tries < DRAFTS => tries += 1,
-                    done => break done,
-                }
-            }
-        };
-        self.inbound.threads.spawn("backup", Box::new(move || drop(tx.send(work()))))?;
-        rx.await.map_err(|_| io::Error::other("the backup's thread has panicked"))?
-    }
 }

@@ -23,6 +23,7 @@ use super::{
     files::SnapshotFiles,
     log::Log,
     machine::{Executor, Machine},
+    snapshots::Snapshots,
     types::Cfg,
 };
 use crate::{
@@ -67,7 +68,11 @@ impl Fresh {
         } else {
             Executor::Inline
         };
-        Ok(((), log, Machine::new(Arc::new(Mutex::new(machine)), executor, Arc::new(files), threads)))
+        Ok((
+            (),
+            log,
+            Machine::new(Arc::new(Mutex::new(machine)), executor, Snapshots::new(files, None, threads)),
+        ))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Backs up a running cluster, as of a moment after the request arrived. Both groups are written to files first, so a
+//! Backs up a running cluster, as of a moment after the request arrived. Both groups are fixed first, and a
 //! slow receiver costs disk, not memory. `state` goes first, so that `meta` knows every session that `state` names.
 
 use std::{
@@ -21,11 +21,9 @@ use tonic::Status;
 use crate::{
     log::GroupId,
     member::{META, Running, STATE, Step, group_name},
-    raft::SnapshotFile,
+    raft::{CHUNK_BYTES, QUEUED_CHUNKS, SnapshotReader, paced},
 };
 
-/// Pieces on their way to the receiver: a megabyte.
-const PIECES: usize = 4;
 /// How long this member may take to catch up with a group's leader.
 const CAUGHT_UP: Duration = Duration::from_secs(10);
 /// The polling interval while it catches up.
@@ -44,9 +42,9 @@ pub(super) async fn backup(
     })?;
     let failed = |e: io::Error| Status::internal(format!("no backup: {e}"));
     caught_up(&running, STATE).await?;
-    let state = running.state.draft().await.map_err(failed)?;
+    let state = running.state.copy().await.map_err(failed)?;
     caught_up(&running, META).await?;
-    let meta = running.meta.draft().await.map_err(failed)?;
+    let meta = running.meta.copy().await.map_err(failed)?;
     let members = running.local_view(META).nodes.into_iter();
     let header = BackupHeader {
         cluster: running.cluster.to_string(),
@@ -55,16 +53,16 @@ pub(super) async fn backup(
         members: members.map(|n| BackupMember { id: n.id, addr: n.addr }).collect(),
         version: env!("CARGO_PKG_VERSION").into(),
     };
-    let (to, pieces) = mpsc::channel(PIECES);
+    let (to, pieces) = mpsc::channel(QUEUED_CHUNKS);
     let work = move || {
         let _one = permit;
-        if let Err(e) = write(&header, &[(STATE, state), (META, meta)], &to) {
+        if let Err(e) = write(&header, [(STATE, state), (META, meta)], &to) {
             // An error means that the receiver has gone.
             let _ = to.blocking_send(Err(Status::aborted(format!("the backup is not whole: {e}"))));
         }
     };
     threads.spawn("backup", Box::new(work)).map_err(failed)?;
-    Ok(ReceiverStream::new(pieces).boxed())
+    Ok(paced(ReceiverStream::new(pieces)).boxed())
 }
 
 /// Waits until this member has applied everything that was committed when it was asked.
@@ -84,34 +82,33 @@ async fn caught_up(running: &Running, group: GroupId) -> Result<(), Status> {
 
 fn write(
     header: &BackupHeader,
-    groups: &[(GroupId, SnapshotFile)],
+    groups: [(GroupId, SnapshotReader); 2],
     to: &mpsc::Sender<Piece>,
 ) -> io::Result<()> {
-    let mut backup = Writer::new(Sender { to, piece: Vec::with_capacity(PIECE) }, header)?;
-    for (group, file) in groups {
+    let total_bytes = groups.iter().map(|(_, copy)| copy.bytes).sum();
+    let mut backup = Writer::new(Sender { to, total_bytes, piece: Vec::with_capacity(CHUNK_BYTES) }, header)?;
+    for (group, mut copy) in groups {
         let section =
-            BackupSection { group: group.0, name: group_name(*group).into(), index: file.applied().index };
+            BackupSection { group: group.0, name: group_name(group).into(), index: copy.applied.index };
         backup.section(&section)?;
-        io::copy(&mut file.content()?, &mut backup)?;
+        io::copy(&mut copy.reader, &mut backup)?;
         backup.end_section()?;
     }
     backup.finish().map(|_| ())
 }
 
-/// Bytes in one message.
-const PIECE: usize = 256 * 1024;
-
 /// Sends the written bytes in pieces. Blocks for a slow receiver.
 struct Sender<'a> {
     to: &'a mpsc::Sender<Piece>,
+    total_bytes: u64,
     piece: Vec<u8>,
 }
 
 impl Write for Sender<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let n = bytes.len().min(PIECE - self.piece.len());
+        let n = bytes.len().min(CHUNK_BYTES - self.piece.len());
         self.piece.extend_from_slice(&bytes[..n]);
-        if self.piece.len() == PIECE {
+        if self.piece.len() == CHUNK_BYTES {
             self.flush()?;
         }
         Ok(n)
@@ -121,8 +118,8 @@ impl Write for Sender<'_> {
         if self.piece.is_empty() {
             return Ok(());
         }
-        let data = Bytes::from(std::mem::replace(&mut self.piece, Vec::with_capacity(PIECE)));
+        let data = Bytes::from(std::mem::replace(&mut self.piece, Vec::with_capacity(CHUNK_BYTES)));
         let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the receiver has gone");
-        self.to.blocking_send(Ok(BackupPiece { data })).map_err(gone)
+        self.to.blocking_send(Ok(BackupPiece { data, total_bytes: self.total_bytes })).map_err(gone)
     }
 }

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::running;
 use crate::{
-    member::{Running, Shared},
+    member::{Running, STATE, Shared},
     raft::{AdmittedStarts, Inbound, LEFT_HEADER, wrong_receiver},
 };
 
@@ -53,7 +53,8 @@ impl Envelope {
     }
 }
 
-fn checked_inbound(shared: &Shared, envelope: &Envelope) -> Result<Arc<dyn Inbound>, Status> {
+/// The running member, if the message is meant for it and its sender has not left.
+fn receiver(shared: &Shared, envelope: &Envelope) -> Result<Arc<Running>, Status> {
     let running: Arc<Running> = running(shared, &envelope.cluster)?;
     if envelope.to != running.member {
         let text = format!(
@@ -65,6 +66,11 @@ fn checked_inbound(shared: &Shared, envelope: &Envelope) -> Result<Arc<dyn Inbou
     if running.machine.read().has_left(envelope.from) {
         return Err(has_left(envelope));
     }
+    Ok(running)
+}
+
+fn checked_inbound(shared: &Shared, envelope: &Envelope) -> Result<Arc<dyn Inbound>, Status> {
+    let running = receiver(shared, envelope)?;
     let is_meant = envelope.to_start.map(|meant| running.admitted.is_meant(meant.into()));
     if let Some(why) = running.presence_state.waits_for() {
         // A sender that names this start has admitted it. An older build accepts every start.
@@ -130,6 +136,7 @@ async fn appends(
 #[tonic::async_trait]
 impl Raft for Service {
     type AppendStream = BoxStream<'static, Result<RaftMessage, Status>>;
+    type FetchStream = BoxStream<'static, Result<SnapshotChunk, Status>>;
 
     async fn append(
         &self,
@@ -151,6 +158,23 @@ impl Raft for Service {
         Ok(Response::new(envelope.answer(answer)))
     }
 
+    /// The sender has not been admitted, and need not be: it only reads what is committed.
+    async fn fetch(&self, request: Request<RaftMessage>) -> Result<Response<Self::FetchStream>, Status> {
+        let (envelope, payload) = Envelope::split(request.into_inner());
+        let running = receiver(&self.0, &envelope)?;
+        if envelope.group != STATE.0 {
+            return Err(Status::invalid_argument("only the group `state` can be fetched"));
+        }
+        let busy = |_| Status::unavailable("it is making another copy");
+        let one = Arc::clone(&running.backups).try_acquire_owned().map_err(busy)?;
+        let chunks = running.state.copy_for(envelope.from, &payload).await?.take_until(running.stopped());
+        let holding = chunks.map(move |chunk| {
+            let _one = &one;
+            Ok(chunk)
+        });
+        Ok(Response::new(holding.boxed()))
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<SnapshotChunk>>,
@@ -158,9 +182,11 @@ impl Raft for Service {
         let mut chunks = request.into_inner();
         let header =
             chunks.next().await.ok_or_else(|| Status::invalid_argument("a snapshot without a header"))??;
+        let is_checkpoint = header.is_checkpoint;
         let header = header.header.ok_or_else(|| Status::invalid_argument("a snapshot without a header"))?;
         let (envelope, payload) = Envelope::split(header);
-        let answer = checked_inbound(&self.0, &envelope)?.snapshot(payload, chunks.boxed()).await?;
+        let answer =
+            checked_inbound(&self.0, &envelope)?.snapshot(payload, is_checkpoint, chunks.boxed()).await?;
         Ok(Response::new(envelope.answer(answer)))
     }
 }

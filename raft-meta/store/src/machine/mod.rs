@@ -49,8 +49,8 @@ pub use command::{
 pub use key::{LeaseKey, Secret};
 pub use labels::{LABELS, LABELS_PER_NODE, Labels, NodeLabels};
 pub use levels::{
-    BUDGETS_LEVEL, COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL, RESHARD_LEVEL,
-    STANDBY_LEVEL, WIDE_COMMIT_LEVEL,
+    BUDGETS_LEVEL, CHECKPOINT_LEVEL, COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL,
+    RESHARD_LEVEL, STANDBY_LEVEL, WIDE_COMMIT_LEVEL,
 };
 pub use members::EndedChange;
 pub use millet_core::lease::OpResult;

@@ -129,4 +129,3 @@ impl Engine for Memtable {
         self.below.close()
     }
 }
-

@@ -2,7 +2,7 @@
 //! puts a write buffer in front of either.
 //!
 //! - sled is a cache of snapshot file and log (R19). Unless it is unchanged since a clean close, it starts empty.
-//! - redb has checkpoints (S1–S3). It starts from the last one, after a crash too, unless it is damaged.in front of it.
+//! - redb has checkpoints (S1–S3). It starts from the last one, after a crash too, unless it is damaged.
 //!
 //! Not here: what keys and values mean (`state`), and how a member recovers (`snapshot`).
 
@@ -144,7 +144,7 @@ impl FromStr for EngineKind {
 }
 
 /// Opens the engine in `dir` (a folder of its own), which caches up to `cache_bytes` in memory. Content that cannot be
-/// trusted is given up with a warning: the engine is then empty and has no mark.no mark.
+/// trusted is given up with a warning: the engine is then empty and has no mark.
 #[cfg(feature = "engines")]
 pub fn open(
     kind: EngineKind,
@@ -161,7 +161,9 @@ pub fn open(
 /// Puts the write buffer that suits the engine in front of it. It holds about `limit` bytes of changes.
 pub fn buffered(engine: Arc<dyn Engine>, limit: usize, threads: Arc<dyn Threads>) -> Arc<dyn Engine> {
     match engine.checkpoints() {
-        Some(checkpoints) => Arc::new(checkpointing::Checkpointing::over(engine, checkpoints, limit, threads)),
+        Some(checkpoints) => {
+            Arc::new(checkpointing::Checkpointing::over(engine, checkpoints, limit, threads))
+        }
         None => Arc::new(Memtable::over(engine, limit)),
     }
 }

@@ -89,7 +89,9 @@ impl Staging {
         match self.unread.strip_prefix(&END.to_be_bytes()) {
             Some([]) => Ok(()),
             Some(_) => Err(invalid("the snapshot goes on behind its last row")),
-            None => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot ends in the middle of a row")),
+            None => {
+                Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot ends in the middle of a row"))
+            }
         }
     }
 

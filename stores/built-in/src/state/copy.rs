@@ -111,7 +111,7 @@ impl Copied {
     }
 
     /// Runs `work`, which replaces all rows, while nobody reads.
-    pub fn replace(&self, work: impl FnOnce(&dyn Engine) -> io::Result<()>) -> io::Result<()> {io::Result<()> {
+    pub fn replace(&self, work: impl FnOnce(&dyn Engine) -> io::Result<()>) -> io::Result<()> {
         for copy in self.copies.lock().values_mut() {
             *copy = Copy {
                 broken: Some("the state was replaced while the snapshot was written"),
@@ -143,9 +143,6 @@ pub(super) fn fill(engine: &dyn Engine, mark: &[u8], content: &mut dyn Read) -> 
         return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot goes on behind its last row"));
     }
     engine.apply(&puts, Some(mark))
-}
-        Ok(())
-    }
 }
 
 /// A copy being written out.

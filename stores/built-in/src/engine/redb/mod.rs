@@ -156,7 +156,8 @@ impl Checkpoints for Shared {
     }
 
     fn stage(self: Arc<Self>) -> io::Result<Box<dyn Staged>> {
-        let tables = Arc::new(create(&self.folder, self.next_number.fetch_add(1, Relaxed), self.cache_bytes)?);
+        let tables =
+            Arc::new(create(&self.folder, self.next_number.fetch_add(1, Relaxed), self.cache_bytes)?);
         sabotage!(S3Switch, self.switch(&tables, &mut self.kept.lock())?);
         Ok(Box::new(Second { engine: self, tables }))
     }

@@ -63,7 +63,11 @@ impl Tables {
             let db = Database::builder().set_cache_size(cache_bytes).create_with_backend(backend)?;
             let (bytes, positions, next_view) = Default::default();
             let mut tables = Self { db, blocks: Arc::clone(&blocks), bytes, positions, next_view };
-            if blocks.is_current() { tables.resume()? } else { tables.write(&[], None)? }
+            if blocks.is_current() {
+                tables.resume()?
+            } else {
+                tables.write(&[], None)?
+            }
             Ok(tables)
         };
         open().map_err(|error| classify(&blocks, &error))
@@ -259,7 +263,8 @@ fn classify(blocks: &Blocks, error: &redb::Error) -> io::Error {
     let named = |why: &dyn std::fmt::Display| failed("redb", &blocks.folder.dir, why);
     match blocks.check() {
         Err(first) if is_damage(&first) => {
-            let advice = "start this member again, and it takes a new copy from another member or its snapshot";
+            let advice =
+                "start this member again, and it takes a new copy from another member or its snapshot";
             io::Error::new(io::ErrorKind::InvalidData, named(&format!("it is damaged: {first}; {advice}")))
         }
         Err(first) if matches!(error, redb::Error::PreviousIo) => named(&first),
