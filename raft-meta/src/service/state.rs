@@ -16,10 +16,13 @@ use super::{
     not_done, refused, running,
 };
 use crate::{
-    machine::{BUDGETS_LEVEL, COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
+    machine::{BUDGETS_LEVEL, COMMIT_LEVEL, PATCH_LEVEL, WIDE_COMMIT_LEVEL},
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
-    state::{StateCommand, StateReader, StateReply, StateResult, is_over_quota, read_bytes},
+    state::{
+        PackedOp, Patches, StateCommand, StateReader, StateReply, StateResult, is_over_quota,
+        needs_whole_values, read_bytes,
+    },
 };
 
 /// An entry that is not committed after this is answered as unknown: the client asks elsewhere.
@@ -82,6 +85,12 @@ async fn read_applied<T: Send + 'static>(
         .read_state(move || work(&reader))
         .await
         .map_err(|e| not_done(format!("the state engine: {e}"), None))
+}
+
+/// Replaces large values by patches where that pays. It needs no read index, because the machine checks each base.
+async fn with_patches(running: &Running, ops: Vec<Op>) -> Result<Vec<PackedOp>, Status> {
+    let (patches, ops) = read_applied(running, move |reader| Ok((reader.patches(&ops)?, ops))).await?;
+    Ok(patches.into_iter().zip(ops).map(|(patches, op)| patches.pack(op)).collect())
 }
 
 /// Answers the first queries. Rows at a known version need no quorum within [`RECENT`] of a read index.
@@ -165,16 +174,24 @@ impl Service {
                 millet_core::limits::COMMIT_PARTS
             )));
         }
-        let command = match level >= COMMIT_LEVEL {
-            true => StateCommand::Packed {
-                ops: ops.into_iter().map(Into::into).collect(),
-                quota_bytes: self.0.quota.bytes(),
-                timed_limit: (level >= BUDGETS_LEVEL)
-                    .then_some(millet_core::limits::INBOX_TIMED_MESSAGES as u64),
-            },
-            false => StateCommand::Batch(ops),
+        let packed = |ops: Vec<PackedOp>| StateCommand::Packed {
+            ops,
+            quota_bytes: self.0.quota.bytes(),
+            timed_limit: (level >= BUDGETS_LEVEL).then_some(millet_core::limits::INBOX_TIMED_MESSAGES as u64),
         };
-        let results = propose(running, command).await?;
+        let mut patched = None;
+        if level >= PATCH_LEVEL && ops.iter().any(Patches::may_shorten) {
+            let command = packed(with_patches(running, ops.clone()).await?);
+            patched = Some(propose(running, command).await?);
+        }
+        let results = match patched.filter(|results| !needs_whole_values(results)) {
+            Some(results) => results,
+            None if level >= COMMIT_LEVEL => {
+                let command = packed(ops.into_iter().map(Into::into).collect());
+                propose(running, command).await?
+            }
+            None => propose(running, StateCommand::Batch(ops)).await?,
+        };
         for error in results.iter().filter_map(|result| result.as_ref().err()).filter(|e| is_over_quota(e)) {
             self.0.quota.note_refusal(error);
         }

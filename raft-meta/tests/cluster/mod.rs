@@ -9,6 +9,7 @@ mod disk_failure;
 mod history;
 mod members;
 mod moves;
+mod patches;
 mod rig;
 mod slow;
 mod state_level;

@@ -28,5 +28,8 @@ pub const WIDE_COMMIT_LEVEL: u32 = 9;
 /// From this feature level on, a member on redb keeps no snapshot file of the `state` group (S5).
 pub const CHECKPOINT_LEVEL: u32 = 10;
 
+/// From this feature level on, the log of the `state` group may hold patches of large states.
+pub const PATCH_LEVEL: u32 = 10;
+
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
 pub const FEATURE_LEVEL: u32 = CHECKPOINT_LEVEL;

@@ -234,7 +234,7 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
 /// Joins head and value. A lost value is an error, because a grain that started empty would overwrite its state.
 fn whole(head: Head, value: Option<Bytes>) -> io::Result<Stored> {
     if head.has_value && value.is_none() {
-        let why = "a row of the state engine has lost its value: stop this member, remove its state engine's folder and start it again";
+        let why = "a row of the state engine has lost its value: give this member a new copy (docs/operate/engines.md)";
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
     let value =

@@ -14,7 +14,7 @@ use millet_proto::state::{Done, Op};
 use serde::{Deserialize, Serialize};
 
 use self::op::{OpForm, OpReader};
-use super::packed::PackedOp;
+use super::packed::{PackedOp, Patches};
 use crate::group::Blob;
 
 /// Version of both encodings.
@@ -32,7 +32,7 @@ pub enum StateCommand {
     OldestLiving(SessionId),
     /// As `Batch`, with compression and a quota. Needs feature level 7.
     Packed {
-        /// The operations.
+        /// The operations. Patches among them need feature level 10.
         ops: Vec<PackedOp>,
         /// An operation that grows the store beyond this is refused. The leader sets it, so all replicas decide alike.
         quota_bytes: u64,
@@ -66,6 +66,16 @@ impl StateCommand {
         let form = match self {
             Self::Batch(ops) => CommandForm::Batch(ops.iter().map(OpForm::from).collect()),
             Self::OldestLiving(session) => CommandForm::OldestLiving(*session),
+            Self::Packed { ops, quota_bytes, timed_limit } if ops.iter().any(PackedOp::has_patches) => {
+                let ops = ops.iter().map(|PackedOp { op, are_compressed, patches }| {
+                    PatchedForm(op.into(), Cow::from(are_compressed), Cow::Borrowed(patches))
+                });
+                CommandForm::Patched {
+                    ops: ops.collect(),
+                    quota_bytes: *quota_bytes,
+                    timed_limit: *timed_limit,
+                }
+            }
             Self::Packed { ops, quota_bytes, timed_limit } => {
                 let ops =
                     ops.iter().map(|packed| (OpForm::from(&packed.op), Cow::from(&packed.are_compressed)));
@@ -92,7 +102,13 @@ impl StateCommand {
         let (what, mut reader) = ("state command", OpReader::new(entry));
         let mut op = |form| reader.op(form).map_err(|why| Unreadable { what, why });
         let mut packed = |ops: Vec<(_, Cow<'_, [bool]>)>| {
-            let one = |(form, flags)| op(form).map(|op| PackedOp { op, are_compressed: Vec::from(flags) });
+            let one = |(form, flags)| {
+                op(form).map(|op| PackedOp {
+                    op,
+                    are_compressed: Vec::from(flags),
+                    patches: Patches::default(),
+                })
+            };
             ops.into_iter().map(one).collect::<Result<Vec<_>, _>>()
         };
         Ok(match decode(entry, what)? {
@@ -102,6 +118,16 @@ impl StateCommand {
             }
             CommandForm::Budgeted { ops, quota_bytes, timed_limit } => {
                 Self::Packed { ops: packed(ops)?, quota_bytes, timed_limit: Some(timed_limit) }
+            }
+            CommandForm::Patched { ops, quota_bytes, timed_limit } => {
+                let ops = ops.into_iter().map(|PatchedForm(form, flags, patches)| {
+                    op(form).map(|op| PackedOp {
+                        op,
+                        are_compressed: flags.into_owned(),
+                        patches: patches.into_owned(),
+                    })
+                });
+                Self::Packed { ops: ops.collect::<Result<_, _>>()?, quota_bytes, timed_limit }
             }
             CommandForm::Seal { target, only_if_empty } => Self::Seal { target, only_if_empty },
             CommandForm::OldestLiving(session) => Self::OldestLiving(session),
@@ -155,7 +181,11 @@ enum CommandForm<'a> {
     Packed { ops: Vec<(OpForm<'a>, Cow<'a, [bool]>)>, quota_bytes: u64 },
     Seal { target: String, only_if_empty: bool },
     Budgeted { ops: Vec<(OpForm<'a>, Cow<'a, [bool]>)>, quota_bytes: u64, timed_limit: u64 },
+    Patched { ops: Vec<PatchedForm<'a>>, quota_bytes: u64, timed_limit: Option<u64> },
 }
+
+#[derive(Serialize, Deserialize)]
+struct PatchedForm<'a>(#[serde(borrow)] OpForm<'a>, Cow<'a, [bool]>, Cow<'a, Patches>);
 
 #[derive(Serialize, Deserialize)]
 enum ResultForm {

@@ -23,6 +23,11 @@ const OVER_QUOTA: &str = "the built-in store has reached its quota";
 /// So many more compressed bytes never count as growth, if the plain bytes do not grow.
 const TOLERANCE_BYTES: u64 = 512;
 
+/// By how much so many compressed bytes may grow without counting as growth.
+pub(super) fn tolerance_bytes(stored_bytes: u64) -> u64 {
+    (stored_bytes / 8).max(TOLERANCE_BYTES)
+}
+
 /// Whether the quota has caused this error. A full inbox is `Full` too.
 pub fn is_over_quota(error: &StoreError) -> bool {
     matches!(error, StoreError::Full(why) if why.starts_with(OVER_QUOTA))
@@ -53,7 +58,7 @@ struct Size {
 impl Size {
     /// Whether replacing `old` by this is growth. A value of the same length may compress a little worse than the last.
     fn exceeds(&self, old: &Self) -> bool {
-        let tolerance = (old.stored_bytes / 8).max(TOLERANCE_BYTES);
+        let tolerance = tolerance_bytes(old.stored_bytes);
         self.plain_bytes > old.plain_bytes || self.stored_bytes > old.stored_bytes + tolerance
     }
 

@@ -12,6 +12,7 @@ mod draft;
 mod due;
 mod keys;
 mod packed;
+mod patch;
 mod query;
 mod recover;
 mod rows;
@@ -41,7 +42,8 @@ pub use self::{
     checkpoints::{Checkpointer, Staging},
     command::{StateCommand, StateReply, StateResult, Unreadable},
     draft::is_over_quota,
-    packed::PackedOp,
+    packed::{PackedOp, Patches},
+    patch::needs_whole_values,
     recover::{StateSurvey, recover, survey},
     terms::RowSource,
 };
@@ -127,12 +129,22 @@ impl StateGroup {
         };
         match command {
             StateCommand::Batch(ops) => apply_ops(rows, entry, ops.iter().map(|op| (op, Terms::PLAIN))),
-            StateCommand::Packed { ops, quota_bytes, timed_limit } => {
+            StateCommand::Packed { mut ops, quota_bytes, timed_limit } => {
+                if ops.iter().any(PackedOp::has_patches) {
+                    // Short entries become large values, which must not pile up in memory.
+                    if !rows.changes.is_empty() {
+                        flush(rows)?;
+                    }
+                    let whole: io::Result<Option<Vec<_>>> =
+                        ops.into_iter().map(|op| op.expand(rows)).collect();
+                    let Some(whole) = whole? else { return Ok(patch::refusal()) };
+                    ops = whole;
+                }
                 if rows.has_uncounted()? {
                     flush(rows)?;
                     rows.count_some()?;
                 }
-                let ops = ops.iter().map(|PackedOp { op, are_compressed }| {
+                let ops = ops.iter().map(|PackedOp { op, are_compressed, .. }| {
                     (op, Terms { are_compressed, quota_bytes, timed_limit })
                 });
                 apply_ops(rows, entry, ops)
@@ -213,6 +225,13 @@ impl StateReader {
     pub fn query(&self, queries: &[Query]) -> io::Result<Vec<Found>> {
         let _whole = self.rows.whole()?;
         query::answer(&*self.rows.engine, &self.changing, queries)
+    }
+
+    /// The patches of each operation against the values that are applied here. Those may be outdated.
+    pub fn patches(&self, ops: &[Op]) -> io::Result<Vec<Patches>> {
+        let _whole = self.rows.whole()?;
+        let rows = Rows::new(&*self.rows.engine);
+        ops.iter().map(|op| Patches::make(&rows, &self.changing, op)).collect()
     }
 
     /// The database that the store is sealed for.
@@ -322,7 +341,7 @@ fn decode_mark(mut mark: Bytes) -> io::Result<Applied> {
     let bad = || {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            "the state engine's mark is unreadable: remove the engine's folder and start again",
+            "the state engine's mark is unreadable: give this member a new copy (docs/operate/engines.md)",
         )
     };
     if mark.len() < 13 || mark.get_u8() != MARK_VERSION {

@@ -1,5 +1,5 @@
 //! Compression. The leader compresses large values once, before the log. Replicas store the bytes that the log has, so
-//! they stay identical even if their builds would compress differently.
+//! they stay identical even if their builds would compress differently. `patch` needs no compressor either.
 //!
 //! A compressed value is its plain length (u32, little endian) and an LZ4 block.
 
@@ -7,25 +7,48 @@ use std::io;
 
 use bytes::Bytes;
 use millet_core::{
-    limits,
+    Epoch, limits,
     store::{Change, Commit, Part},
 };
 use millet_proto::state::Op;
+use serde::{Deserialize, Serialize};
 
 use super::{
     keys::joined,
     rows::{Extent, unreadable},
 };
+use crate::group::Blob;
 
 /// Shorter values gain too little.
 const SMALLEST_BYTES: usize = 512;
 
-/// An operation whose large values are compressed.
+/// An operation whose large values are compressed, or replaced by patches.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PackedOp {
     pub(super) op: Op,
     /// One for each value, in order: a part's own, and then those of its rows.
     pub(super) are_compressed: Vec<bool>,
+    pub(super) patches: Patches,
+}
+
+/// The patches of one operation, by part. The default has none.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Patches(pub(super) Vec<Option<Patch>>);
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Patch {
+    /// With the save's version, it names the base. Versions begin again after a sweep, but under a later epoch.
+    pub writer: Epoch,
+    pub checksum: [u8; 8],
+    pub edits: Vec<Edit>,
+}
+
+/// Keeps the next bytes of the old value, and replaces those behind them. What follows the last edit is kept.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Edit {
+    pub kept_bytes: usize,
+    pub removed_bytes: usize,
+    pub inserted: Blob,
 }
 
 impl From<Op> for PackedOp {
@@ -33,7 +56,11 @@ impl From<Op> for PackedOp {
         if let Op::Commit(commit) = &op
             && values(commit).all(|value| value.len() < SMALLEST_BYTES)
         {
-            return Self { are_compressed: vec![false; values(commit).count()], op };
+            return Self {
+                are_compressed: vec![false; values(commit).count()],
+                op,
+                patches: Patches::default(),
+            };
         }
         let mut are_compressed = Vec::new();
         let mut pack = |plain: &Bytes| {
@@ -49,7 +76,7 @@ impl From<Op> for PackedOp {
                 *commit = Commit::new(parts).expect("shorter values keep a commit within its limits");
             }
         }
-        Self { op, are_compressed }
+        Self { op, are_compressed, patches: Patches::default() }
     }
 }
 
@@ -68,6 +95,7 @@ fn pack_part(part: &Part, mut pack: impl FnMut(&Bytes) -> Bytes) -> Part {
 }
 
 /// The value of a state or row as it is stored.
+#[derive(Clone)]
 pub(super) struct Value {
     pub bytes: Bytes,
     pub is_compressed: bool,

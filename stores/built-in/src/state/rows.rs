@@ -240,7 +240,7 @@ pub(super) fn decode_text(bytes: &[u8]) -> io::Result<&str> {
 }
 
 pub(super) fn unreadable() -> io::Error {
-    let why = "a row of the state engine is unreadable: it is damaged, or of a later release; stop this member, remove its state engine's folder and start it again";
+    let why = "a row of the state engine is unreadable: it is damaged, or of a later release; give this member a new copy (docs/operate/engines.md)";
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 

@@ -10,6 +10,7 @@ mod copies;
 mod filling;
 mod map;
 mod memtable;
+mod patches;
 mod quota;
 mod recovery;
 mod space;

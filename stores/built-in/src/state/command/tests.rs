@@ -41,7 +41,7 @@ fn commands() -> Vec<StateCommand> {
         StateCommand::OldestLiving(SessionId(199)),
         StateCommand::Packed {
             timed_limit: None,
-            ops: vec![PackedOp { op, are_compressed: vec![false, true] }],
+            ops: vec![PackedOp { op, are_compressed: vec![false, true], patches: Patches::default() }],
             quota_bytes: 300,
         },
         StateCommand::Seal { target: "db".into(), only_if_empty: true },
