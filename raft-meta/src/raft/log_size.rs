@@ -23,6 +23,7 @@ pub(super) struct LogSize {
     /// The setting `snapshot_every`.
     pub(super) every: u64,
     pub(super) entries: u64,
+    /// With the values that patches stand for.
     pub(super) bytes: u64,
     /// Whether the entries must leave the log because of their age.
     pub(super) is_old: bool,

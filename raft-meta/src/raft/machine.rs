@@ -105,7 +105,8 @@ impl Machine {
         let machine = Arc::clone(&self.machine);
         // The replies leave from the machine's thread, which saves them a way through the core's.
         let apply = move || {
-            let replies = machine.lock().apply(entries)?;
+            let mut machine = machine.lock();
+            let replies = machine.apply(entries)?;
             if replies.len() != responders.len() {
                 let (applied, came) = (responders.len(), replies.len());
                 return Err(io::Error::other(format!("{applied} entries were applied, {came} replies came")));
@@ -115,9 +116,11 @@ impl Machine {
                     responder.send(Blob(reply));
                 }
             }
-            Ok(())
+            Ok(machine.take_expanded_bytes())
         };
-        self.executor.run(apply).await?
+        let expanded_bytes = self.executor.run(apply).await??;
+        self.log_size.lock().bytes += expanded_bytes;
+        Ok(())
     }
 
     async fn builder(&self) -> Builder {

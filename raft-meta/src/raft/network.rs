@@ -323,16 +323,14 @@ impl MemberConnection {
         header: Bytes,
         data: SnapshotData,
         transfer: &Arc<Transfer>,
-    ) -> BoxStream<'static, SnapshotChunk> {
+    ) -> impl Stream<Item = SnapshotChunk> + Send + use<> {
         let header = Some(self.origin.message(self.to, header));
         let file = if let SnapshotData::File(file) = data { Some(file) } else { None };
         let is_checkpoint = file.is_none();
         let open =
             move |snapshots: &Snapshots| file.as_ref().map_or_else(|| snapshots.pin(), SnapshotReader::of);
         let rest = chunks::send(Arc::clone(&self.snapshots), transfer, open);
-        stream::iter([SnapshotChunk { header, is_checkpoint, ..SnapshotChunk::default() }])
-            .chain(rest)
-            .boxed()
+        stream::iter([SnapshotChunk { header, is_checkpoint, ..SnapshotChunk::default() }]).chain(rest)
     }
 }
 

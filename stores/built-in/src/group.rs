@@ -40,6 +40,11 @@ pub trait GroupMachine: Send + 'static {
     /// An error is a storage error: the member stops.
     fn apply(&mut self, entries: Vec<ApplyEntry>) -> io::Result<Vec<Bytes>>;
 
+    /// The bytes of the values that patches have become since the last call. Applying the log again costs these too.
+    fn take_expanded_bytes(&mut self) -> u64 {
+        0
+    }
+
     /// A consistent snapshot, cheap to take. Another thread encodes it while `apply` continues.
     fn snapshot(&mut self) -> io::Result<Box<dyn SnapshotSource>>;
 

@@ -13,6 +13,7 @@ use tonic::{
 use super::*;
 use crate::{
     EngineKind, Member, MemberOptions,
+    identity::Identity,
     machine::Secret,
     member::{ChangeRequest, META},
 };
@@ -65,7 +66,15 @@ async fn alone() -> (Running, Membership) {
         secret: Secret([9; 16]),
         founders: vec![(1, OWN.into())],
     };
-    let running = Running::start(&options(), &membership, NodeId(1), true).await.expect("fresh");
+    let fresh = Identity {
+        node: NodeId(1),
+        created_ms: 0,
+        membership: None,
+        retired: false,
+        started: false,
+        level: 0,
+    };
+    let running = Running::start(&options(), &membership, &fresh).await.expect("fresh");
     running.initialize(&membership).await.expect("fresh");
     running.ready().await;
     let made = async || running.raise_level().await.is_ok() && running.confirmed().await.is_ok();

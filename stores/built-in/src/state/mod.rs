@@ -1,5 +1,5 @@
-//! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`] that is a cache of
-//! snapshot file and log (R19). The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
+//! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`] (R19, S1).
+//! The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
 //! this file drives them.
 //!
 //! It knows nothing of Raft, clocks or the network.
@@ -69,6 +69,7 @@ pub struct StateGroup {
     /// Write-locked while the engine changes. A read of one page holds it to see one instant.
     changing: Arc<RwLock<()>>,
     applied: Applied,
+    expanded_bytes: u64,
 }
 
 /// Reads the state while the machine runs. For a linearizable answer, first wait until the read index is applied.
@@ -88,7 +89,7 @@ impl StateGroup {
     /// As [`StateGroup::open`], in a process that may use so many bytes of memory, if anything limits it.
     pub fn open_within(engine: Arc<dyn Engine>, memory: Option<u64>) -> io::Result<Self> {
         let applied = applied(&*engine)?;
-        Ok(Self { rows: Copied::new(engine, memory), changing: Arc::default(), applied })
+        Ok(Self { rows: Copied::new(engine, memory), changing: Arc::default(), applied, expanded_bytes: 0 })
     }
 
     /// A reader of this machine's state.
@@ -127,6 +128,7 @@ impl StateGroup {
         let mut flush = |rows: &mut Rows<'_>| {
             self.commit(std::mem::replace(rows, Rows::new(rows.engine)), applied.clone())
         };
+        let mut expanded_bytes = 0;
         match command {
             StateCommand::Batch(ops) => apply_ops(rows, entry, ops.iter().map(|op| (op, Terms::PLAIN))),
             StateCommand::Packed { mut ops, quota_bytes, timed_limit } => {
@@ -136,7 +138,7 @@ impl StateGroup {
                         flush(rows)?;
                     }
                     let whole: io::Result<Option<Vec<_>>> =
-                        ops.into_iter().map(|op| op.expand(rows)).collect();
+                        ops.into_iter().map(|op| op.expand(rows, &mut expanded_bytes)).collect();
                     let Some(whole) = whole? else { return Ok(patch::refusal()) };
                     ops = whole;
                 }
@@ -144,6 +146,7 @@ impl StateGroup {
                     flush(rows)?;
                     rows.count_some()?;
                 }
+                self.expanded_bytes += expanded_bytes;
                 let ops = ops.iter().map(|PackedOp { op, are_compressed, .. }| {
                     (op, Terms { are_compressed, quota_bytes, timed_limit })
                 });
@@ -190,6 +193,10 @@ impl GroupMachine for StateGroup {
         }
         self.commit(rows, applied)?;
         Ok(replies)
+    }
+
+    fn take_expanded_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.expanded_bytes)
     }
 
     fn snapshot(&mut self) -> io::Result<Box<dyn SnapshotSource>> {

@@ -83,8 +83,8 @@ impl PackedOp {
         !self.patches.0.is_empty()
     }
 
-    /// The operation with whole values. `None`: the leader must send them.
-    pub(super) fn expand(self, rows: &Rows<'_>) -> io::Result<Option<Self>> {
+    /// The operation with whole values, whose lengths are added to `bytes`. `None`: the leader must send them.
+    pub(super) fn expand(self, rows: &Rows<'_>, bytes: &mut u64) -> io::Result<Option<Self>> {
         if !self.has_patches() {
             return Ok(Some(self));
         }
@@ -96,6 +96,7 @@ impl PackedOp {
                 let Some(flag) = blank.and(are_compressed.get_mut(flag_at)) else { return Ok(None) };
                 let Some(value) = patch.apply(rows, write)? else { return Ok(None) };
                 *flag = value.is_compressed;
+                *bytes += value.bytes.len() as u64;
                 whole = Some(value.bytes);
             }
             values.push(whole);
