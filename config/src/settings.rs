@@ -239,7 +239,7 @@ settings! {
         /// The directory for the node's id and, on a member, the log, snapshots and grain state. Only one process may
         /// use it; the lock file names that process.
         data_dir: String = "millet-data";
-        /// Which engine keeps grain state on disk: `sled` or `redb`. Both are caches of log and snapshot.
+        /// The engine for grain state in a new data directory: `sled` or `redb`. An existing one keeps its engine.
         state_engine: String = "sled";
         /// The PostgreSQL database for all grain state, as `postgres://USER@HOST/DATABASE`; the same on every node.
         /// Empty: the metadata members keep the state. Needs the feature `postgres`.

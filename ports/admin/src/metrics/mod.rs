@@ -233,9 +233,9 @@ metrics! {
     RaftLogBytes = Gauge "millet_raft_log_bytes" ["group"]
         "Bytes of the entries in this member's log.";
     RaftSnapshotBytes = Gauge "millet_raft_snapshot_bytes" ["group"]
-        "Bytes of this member's current snapshot.";
+        "Bytes of this member's snapshot file; 0 if a checkpoint of redb takes its place.";
     RaftSnapshots = Counter "millet_raft_snapshots_total" ["group"]
-        "Snapshots that this member has written or received.";
+        "Snapshots, and checkpoints in their place, that this member has written or received.";
     RaftSync = Histogram "millet_raft_log_sync_seconds" []
         "From the write of a batch to the log until it is durable (write and fdatasync).";
     StoreBytes = Gauge "millet_store_bytes" []

@@ -1,5 +1,5 @@
-//! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`] (R19, S1).
-//! The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
+//! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`]: sled (R19) or
+//! redb (S1–S3). The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
 //! this file drives them.
 //!
 //! It knows nothing of Raft, clocks or the network.
