@@ -32,6 +32,8 @@ use crate::{
 pub(crate) const IN_FLIGHT: usize = 64;
 /// Batches of reads that wait for the state engine's disk.
 const READS: usize = 8;
+/// Members that may fetch a copy of the state at once: both others of three.
+const FETCHES: usize = 2;
 /// Keepalives on their way to the next Tick: a thousand nodes that all repeat theirs.
 const KEEPALIVES: usize = 4096;
 /// Administrators' commands queued for the leader, which drains the queue many times a second.
@@ -71,8 +73,9 @@ pub(crate) struct Running {
     leadership: watch::Receiver<Leadership>,
     inbounds: BTreeMap<u32, Arc<dyn Inbound>>,
     pub(super) rosters: BTreeMap<u32, Arc<dyn Roster>>,
-    /// One backup or fetched copy at a time: each may take as much disk as a snapshot of both groups.
+    /// One backup at a time: each may take as much disk as a snapshot of both groups.
     pub(crate) backups: Arc<Semaphore>,
+    pub(crate) fetches: Arc<Semaphore>,
     /// The condition that the membership change coordinated by this member waits for.
     pub(crate) stage: watch::Sender<String>,
     /// How long batches of the log take to become durable.
@@ -164,6 +167,7 @@ impl Running {
             engine: storage.engine,
             forward: Forward::new(options.dial.clone()),
             backups: Arc::new(Semaphore::new(1)),
+            fetches: Arc::new(Semaphore::new(FETCHES)),
             stage: watch::Sender::default(),
             syncs,
             left,

@@ -55,6 +55,7 @@ pub(super) fn send(
     open: impl FnOnce(&Snapshots) -> io::Result<SnapshotReader> + Send + 'static,
 ) -> stream::BoxStream<'static, SnapshotChunk> {
     let warn = |error: io::Error| tracing::warn!(%error, "a snapshot could not be read for another member");
+    let lender = Arc::clone(&snapshots);
     let begin = async move {
         let ((to, chunks), threads) = (mpsc::channel(QUEUED_CHUNKS), Arc::clone(&snapshots.threads));
         let body = async move { async { read(open(&snapshots)?, to).await }.await.unwrap_or_else(warn) };
@@ -63,6 +64,7 @@ pub(super) fn send(
     };
     let transfer = Arc::downgrade(transfer);
     let count = move |chunk: &SnapshotChunk| {
+        lender.was_lent.fetch_or(chunk.last, Relaxed);
         if let Some(transfer) = transfer.upgrade() {
             transfer.sent_bytes.fetch_add(chunk.data.len() as u64, Relaxed);
         }

@@ -29,6 +29,8 @@ const FIRST_CUT: Duration = Duration::from_secs(3600);
 const CUT_PERIOD: Duration = Duration::from_secs(8 * 3600);
 /// The pause between the steps of a cut, in which followers catch up.
 const CUT_PAUSE: Duration = Duration::from_secs(60);
+/// A cut waits so many pauses for a member that gets a snapshot, which would otherwise need another.
+const CUT_WAITS: u32 = 60;
 
 /// The sizes of one Raft group's files on a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -126,7 +128,9 @@ impl Compaction {
         }
         let applied = m.last_applied.map_or(0, |id| id.index);
         let mut matched = m.replication.iter().flatten().map(|(_, id)| id.map_or(0, |id| id.index));
-        self.snapshots.is_awaited.store(matched.any(|index| index + LAG_ENTRIES < applied), Relaxed);
+        let is_awaited = matched.any(|index| index + LAG_ENTRIES < applied);
+        self.snapshots.is_awaited.store(is_awaited, Relaxed);
+        self.snapshots.was_lent.fetch_and(is_awaited, Relaxed);
     }
 
     /// Cuts the whole log again and again, until the group stops.
@@ -144,11 +148,14 @@ impl Compaction {
         self.log.upgrade().ok_or(Fatal::Stopped)?.roll(Box::new(move |result| drop(done.send(result))));
         // A log that fails stops the member itself.
         let Ok(Ok(())) = rolled.await else { return Err(Fatal::Stopped) };
-        let mut goal = u64::MAX;
+        let (mut goal, mut waits) = (u64::MAX, 0..CUT_WAITS);
         loop {
             // A new leader may truncate the log meanwhile.
             goal = goal.min(raft.metrics().borrow_watched().last_log_index.map_or(0, ours));
             sleep(pause).await;
+            if self.snapshots.is_lent() && waits.next().is_some() {
+                continue;
+            }
             let Position { applied, snapshot } = Position::of(raft);
             let is_old = snapshot < goal.min(applied);
             self.log_size.lock().is_old = is_old;

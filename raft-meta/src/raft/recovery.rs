@@ -28,6 +28,8 @@ use crate::{
 /// The other members are asked so often, with this pause: they may be starting too. Then the start fails.
 const ROUNDS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(500);
+/// A member answers before it reads anything.
+const ANSWER_TIME: Duration = Duration::from_secs(3);
 /// The first rounds accept only the leader, which keeps the log that follows its copy.
 const LEADER_ROUNDS: u32 = 4;
 
@@ -92,7 +94,9 @@ impl Recovery<'_> {
         wish: (u64, bool),
     ) -> Result<(Applied, SnapshotData), Status> {
         let mut client = RaftClient::new(self.dial.channel(addr)).max_decoding_message_size(MESSAGE_BYTES);
-        let copy = client.fetch(self.origin.message(id, codec::put(&wish)?)).await?;
+        let copy = client.fetch(self.origin.message(id, codec::put(&wish)?));
+        let silent = |_| Status::unavailable("it does not answer");
+        let copy = tokio::time::timeout(ANSWER_TIME, copy).await.map_err(silent)??;
         chunks::receive(self.snapshots, true, copy.into_inner()).await
     }
 }
@@ -112,7 +116,7 @@ pub(super) fn settle(
         (machine.applied(), snapshots.files.current()?.map_or(0, |file| file.applied().index));
     if purged > applied.index.max(file) {
         let why = format!(
-            "group {}: the log begins behind entry {purged}, but the state ends at {} and the snapshot at {file}: what lies between is lost here; replace this member",
+            "group {}: the log begins behind entry {purged}, but the state ends at {} and the snapshot at {file}: what lies between is lost here; replace this member, or restore a backup if it is the only one",
             group.0, applied.index
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));

@@ -57,6 +57,8 @@ pub(crate) struct Snapshots {
     pub(super) has_peers: AtomicBool,
     /// This member leads, and another still needs the log.
     pub(super) is_awaited: AtomicBool,
+    /// A snapshot was sent since nobody needed the log, so its receiver may be the one who does.
+    pub(super) was_lent: AtomicBool,
     /// The last entry that was left to the engine's checkpoint; index 0: none.
     checkpoint: Mutex<Applied>,
     checkpoint_count: AtomicU64,
@@ -76,7 +78,8 @@ impl Snapshots {
         engine: Option<Checkpointer>,
         threads: Arc<dyn Threads>,
     ) -> Arc<Self> {
-        let (is_allowed, has_peers, is_awaited, checkpoint, checkpoint_count, transfers) = Default::default();
+        let (is_allowed, has_peers, is_awaited, was_lent, checkpoint, checkpoint_count, transfers) =
+            Default::default();
         Arc::new(Self {
             files,
             engine,
@@ -84,6 +87,7 @@ impl Snapshots {
             is_allowed,
             has_peers,
             is_awaited,
+            was_lent,
             checkpoint,
             checkpoint_count,
             transfers,
@@ -143,10 +147,16 @@ impl Snapshots {
         if !log.is_full(if uses_checkpoints { 0 } else { self.files.bytes() }, false) {
             return false;
         }
-        let is_lent = self.transfers.lock().values().any(|transfer| transfer.strong_count() > 0);
+        let is_lent = self.is_lent();
         let waits = is_lent || uses_checkpoints && self.is_awaited.load(Relaxed);
         let reserved = if uses_checkpoints { 0 } else { self.bytes() };
         !waits || !has_room(reserved, self.files.free_bytes()) || log.is_full(self.bytes(), is_lent)
+    }
+
+    /// Whether a snapshot is on its way, or its receiver is catching up.
+    pub(super) fn is_lent(&self) -> bool {
+        self.is_awaited.load(Relaxed) && self.was_lent.load(Relaxed)
+            || self.transfers.lock().values().any(|transfer| transfer.strong_count() > 0)
     }
 
     /// Makes a checkpoint of the machine, which has applied `applied` or more, and removes the file that it outdates.

@@ -165,9 +165,9 @@ impl Raft for Service {
         if envelope.group != STATE.0 {
             return Err(Status::invalid_argument("only the group `state` can be fetched"));
         }
-        let busy = |_| Status::unavailable("it is making another copy");
-        let one = Arc::clone(&running.backups).try_acquire_owned().map_err(busy)?;
-        let chunks = running.state.copy_for(envelope.from, &payload).await?.take_until(running.stopped());
+        let busy = |_| Status::unavailable("it is making other copies");
+        let one = Arc::clone(&running.fetches).try_acquire_owned().map_err(busy)?;
+        let chunks = running.state.copy_for(envelope.from, &payload)?.take_until(running.stopped());
         let holding = chunks.map(move |chunk| {
             let _one = &one;
             Ok(chunk)

@@ -36,8 +36,8 @@ struct Shared {
     cache_bytes: usize,
     next_number: AtomicU64,
     tables: RwLock<Arc<Tables>>,
-    /// The number whose files stay until another is current. Held during commits, pins and switches.
-    kept: Mutex<Option<u64>>,
+    /// The numbers whose files stay until another is current. Held during commits, pins and switches.
+    kept: Mutex<Vec<u64>>,
 }
 
 impl RedbEngine {
@@ -50,12 +50,16 @@ impl RedbEngine {
         let folder = Arc::new(Folder::new(disk, dir.to_owned()));
         let (numbers, checkpoint) = (folder.numbers().map_err(named)?, folder.checkpoint());
         let kept = match checkpoint {
-            Ok(ref checkpoint) => Some(checkpoint.number),
-            Err(ref error) if is_damage(error) => numbers.first().copied(),
+            Ok(ref checkpoint) => vec![checkpoint.number],
+            // Later numbers are installs that have not ended.
+            Err(ref error) if error.kind() == io::ErrorKind::NotFound => {
+                Vec::from_iter(numbers.first().copied())
+            }
+            Err(ref error) if is_damage(error) => Vec::from_iter(numbers.clone()),
             Err(error) => return Err(named(error)),
         };
-        numbers.iter().filter(|n| Some(**n) != kept).try_for_each(|n| folder.remove(*n)).map_err(named)?;
-        let number = numbers.last().copied().max(kept).unwrap_or(0).wrapping_add(1);
+        numbers.iter().filter(|n| !kept.contains(n)).try_for_each(|n| folder.remove(*n)).map_err(named)?;
+        let number = numbers.last().max(kept.last()).copied().unwrap_or(0).wrapping_add(1);
         let cache_bytes = usize::try_from(cache_bytes).unwrap_or(usize::MAX);
         let is_new = checkpoint.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         let blocks = checkpoint.and_then(|checkpoint| Blocks::open(&folder, checkpoint)).map_err(named);
@@ -84,12 +88,16 @@ impl Shared {
     }
 
     /// Serves from `tables`, makes them the checkpoint, and removes what they replace.
-    fn switch(&self, tables: &Arc<Tables>, kept: &mut Option<u64>) -> io::Result<()> {
+    fn switch(&self, tables: &Arc<Tables>, kept: &mut Vec<u64>) -> io::Result<()> {
         *self.tables.write() = Arc::clone(tables);
         tables.with(|_| {
             tables.blocks.make_current()?;
-            let replaced = kept.replace(tables.blocks.number).filter(|n| *n != tables.blocks.number);
-            replaced.map_or(Ok(()), |number| self.folder.remove(number))?;
+            let own = tables.blocks.number;
+            let replaced = std::mem::replace(kept, vec![own]);
+            replaced
+                .into_iter()
+                .filter(|number| *number != own)
+                .try_for_each(|number| self.folder.remove(number))?;
             Ok(self.folder.remove_old_files()?)
         })
     }
