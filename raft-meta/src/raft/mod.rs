@@ -19,6 +19,8 @@ mod members;
 mod network;
 mod offline;
 mod recovery;
+#[cfg(test)]
+mod recovery_tests;
 mod snapshots;
 #[cfg(test)]
 mod suite;

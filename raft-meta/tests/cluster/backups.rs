@@ -42,11 +42,11 @@ impl Clock for Wall {
     }
 }
 
-fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
 }
 
-fn new_member(dir: &Path, addr: &str, wall_ms: u64) -> NewMember {
+pub fn new_member(dir: &Path, addr: &str, wall_ms: u64) -> NewMember {
     NewMember {
         dir: dir.to_owned(),
         addr: addr.to_owned(),
@@ -93,7 +93,7 @@ async fn fill(cluster: &Cluster, session: SessionId) -> Vec<Stored> {
     kept
 }
 
-async fn backup(cluster: &Cluster, through: usize) -> (tempfile::TempDir, PathBuf) {
+pub async fn backup(cluster: &Cluster, through: usize) -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("realm.backup");
     let ask = wire::BackupRequest { cluster: cluster.id.clone() };

@@ -5,6 +5,7 @@
 mod backups;
 mod bootstrap;
 mod changes;
+mod checkpoints;
 mod disk_failure;
 mod history;
 mod members;

@@ -1,4 +1,4 @@
-//! The state store while a member's build keeps the feature level below that of commits (R24).
+//! The state store while a member's build keeps the feature level below that of commits (R24) or checkpoints (S5).
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 use std::{
@@ -21,7 +21,7 @@ use millet_proto::wire::{
 use millet_raft_meta::{
     Member,
     client::{ClientOptions, StateClient},
-    machine::{COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
+    machine::{CHECKPOINT_LEVEL, COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
 };
 use millet_testkit::{TokioSpawner, until_async, until_ok};
 use tonic::{
@@ -57,11 +57,10 @@ impl Bootstrap for Reporting {
     }
 }
 
-async fn start(dir: &Path, level: &Arc<AtomicU32>) -> (Member, String) {
+async fn start(dir: &Path, level: &Arc<AtomicU32>, settings: &Settings) -> (Member, String) {
     let listener = bind("127.0.0.1:0").await;
     let addr = listener.local_addr().unwrap().to_string();
-    let settings = Settings { state_quota_bytes: 1, ..Settings::default() };
-    let member = Member::start(options(dir.to_owned(), &addr, &settings)).await.unwrap();
+    let member = Member::start(options(dir.to_owned(), &addr, settings)).await.unwrap();
     let real = member.services().add_to(Routes::default());
     let reporting = BootstrapServer::new(Reporting(BootstrapClient::new(real.clone()), level.clone()));
     let routes = Routes::new(reporting).into_axum_router().fallback_service(real.into_axum_router());
@@ -73,8 +72,11 @@ async fn start(dir: &Path, level: &Arc<AtomicU32>) -> (Member, String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r24_commits_seals_and_the_quota_wait_until_every_member_knows_them() {
     let (dir, level) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU32::new(COMMIT_LEVEL - 1)));
-    let ((a, at_a), (b, at_b)) =
-        (start(&dir.path().join("a"), &level).await, start(&dir.path().join("b"), &level).await);
+    let settings = Settings { state_quota_bytes: 1, ..Settings::default() };
+    let ((a, at_a), (b, at_b)) = (
+        start(&dir.path().join("a"), &level, &settings).await,
+        start(&dir.path().join("b"), &level, &settings).await,
+    );
     let addrs = [at_a, at_b];
     let cluster = a.init(&addrs).await.unwrap().cluster;
     // A new client for each request, so that the member that does not lead has to forward it.
@@ -118,6 +120,31 @@ async fn r24_commits_seals_and_the_quota_wait_until_every_member_knows_them() {
     }
     let are_alike = async || a.state_rows().is_some_and(|rows| b.state_rows() == Some(rows));
     until_async("both members have the same rows", are_alike, LIMIT).await;
+    a.abandon().await;
+    b.abandon().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn s5_snapshot_files_stay_until_every_member_knows_checkpoints() {
+    let (dir, level) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU32::new(CHECKPOINT_LEVEL - 1)));
+    let settings = Settings { snapshot_every: 20, ..Settings::default() };
+    let (a, at_a) = start(&dir.path().join("a"), &level, &settings).await;
+    let (b, at_b) = start(&dir.path().join("b"), &level, &settings).await;
+    let (members, spawner) = (vec![at_a, at_b], Arc::new(TokioSpawner::current()));
+    let cluster = a.init(&members).await.unwrap().cluster;
+    let store = StateClient::new(&ClientOptions { cluster, members, dial: dial(), spawner });
+    let count = AtomicU32::new(0);
+    let save = async || {
+        let (grain, token) = (&player(count.fetch_add(1, Relaxed).into()), token(SessionId(5), 5));
+        let write = Write { grain, slot: "main", shard: None, token, version: Version(0) };
+        until_ok("a save", async || store.save(write, "gold".into()).await, LIMIT).await;
+        [a.sizes()[1], b.sizes()[1]]
+    };
+    until_async("two snapshots", async || save().await.iter().all(|size| size.snapshots >= 2), LIMIT).await;
+    assert!(save().await.iter().all(|size| size.snapshot_bytes > 0), "an earlier build would find no file");
+    level.store(CHECKPOINT_LEVEL, Relaxed);
+    until_async("the files go", async || save().await.iter().all(|size| size.snapshot_bytes == 0), LIMIT)
+        .await;
     a.abandon().await;
     b.abandon().await;
 }

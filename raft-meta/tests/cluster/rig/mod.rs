@@ -27,6 +27,7 @@ use crate::cluster::slow;
 use crate::real::RealDisk;
 
 pub mod admin;
+pub mod machines;
 
 /// For waits that end as soon as something is so: generous, for machines that do much else.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -80,6 +81,8 @@ pub struct Settings {
     pub delay: Duration,
     /// Members that the settings name.
     pub named: Vec<String>,
+    /// In place of the real disk.
+    pub machines: Option<machines::Machines>,
 }
 impl Default for Settings {
     fn default() -> Self {
@@ -91,6 +94,7 @@ impl Default for Settings {
             timing: Timing::default(),
             delay: Duration::ZERO,
             named: Vec::new(),
+            machines: None,
         }
     }
 }
@@ -118,7 +122,7 @@ pub fn options(dir: PathBuf, addr: &str, settings: &Settings) -> MemberOptions {
     static STARTS: AtomicU64 = AtomicU64::new(0);
     let port = u64::from(addr.parse::<SocketAddr>().unwrap().port());
     let seed = u64::from(std::process::id()) << 40 | STARTS.fetch_add(1, Relaxed) << 16 | port;
-    MemberOptions {
+    let mut options = MemberOptions {
         dir,
         addr: addr.to_owned(),
         cluster: settings.cluster.clone(),
@@ -137,7 +141,11 @@ pub fn options(dir: PathBuf, addr: &str, settings: &Settings) -> MemberOptions {
         state_quota_bytes: settings.state_quota_bytes,
         timing: settings.timing,
         generation: 1,
+    };
+    if let Some(machines) = &settings.machines {
+        machines.equip(&mut options);
     }
+    options
 }
 
 impl Node {
