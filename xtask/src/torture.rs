@@ -1,5 +1,6 @@
 //! `cargo xtask torture`, `bank` and `bad-deploy`: build the torture binary in the profile that tests share, and run a
 //! driver with the options given. The driver says which there are: `cargo xtask torture --help`.
+//! Two members run redb and one sled, unless `MILLET_NODE_STATE_ENGINE` names one engine for all.
 //! `--controls --quick` runs only the first control.
 //! `cargo xtask torture --dist` builds the profile that ships, which a long run needs to read all its grains in time.
 

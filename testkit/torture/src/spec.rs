@@ -41,6 +41,8 @@ pub struct NodeSpec {
     pub dir: PathBuf,
     /// Whether it is a metadata member; else it hosts grains.
     pub member: bool,
+    /// Its state engine, if it is a member.
+    pub engine: String,
     /// Which grains, if it is a worker.
     pub hosts: Hosts,
     /// Where it listens for other nodes; what they call it.

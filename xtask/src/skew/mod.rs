@@ -1,6 +1,7 @@
 //! `cargo xtask skew`: versions may differ by one. Three nodes of an earlier commit's build are replaced one by one by
 //! this one's, on real processes of the realm and under load, and call each other's grains meanwhile (`realm demo
 //! --upgrade-from`). Then the earlier build is offered the data directories: it must refuse them and change nothing.
+//! Two nodes run redb and one sled, unless `MILLET_NODE_STATE_ENGINE` names one engine for all.
 
 mod retries;
 mod tree;

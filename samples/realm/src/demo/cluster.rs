@@ -27,6 +27,9 @@ use crate::{node::Line, noticed::Noticed};
 const READY: Duration = Duration::from_secs(30);
 /// How long a node may take to leave after SIGTERM.
 const LEAVE: Duration = Duration::from_secs(30);
+/// In an upgrade, nodes take these engines in turn, unless the variable names one for all.
+const ENGINES: [&str; 2] = ["redb", "sled"];
+const ENGINE_VARIABLE: &str = "MILLET_NODE_STATE_ENGINE";
 
 /// What the nodes have said about themselves.
 #[derive(Default)]
@@ -72,6 +75,7 @@ pub struct Cluster {
     /// The nodes, or their launchers.
     children: Vec<Option<Child>>,
     launcher: bool,
+    is_upgrade: bool,
     /// The folder of the authority that signs the nodes' certificates, if they speak TLS.
     authority: Option<PathBuf>,
     store: Option<DatabaseUrl>,
@@ -87,6 +91,7 @@ impl Cluster {
         let program = o.upgrade_from.clone().map_or_else(this_program, Ok)?;
         let mut cluster = Self::plan(dir, o.nodes as usize, program, o.launcher)?;
         cluster.store = store;
+        cluster.is_upgrade = o.upgrade_from.is_some();
         cluster.authority = o.tls.then(|| dir.join("authority"));
         (0..o.nodes as usize).try_for_each(|i| cluster.spawn(i))?;
         Ok(cluster)
@@ -118,6 +123,7 @@ impl Cluster {
             programs: vec![program; count],
             children: Vec::new(),
             launcher,
+            is_upgrade: false,
             authority: None,
             store: None,
             bereft: Vec::new(),
@@ -148,12 +154,8 @@ impl Cluster {
         if self.launcher {
             command.args(["run", "--"]).arg(exe);
         }
+        self.configure(i, command.arg("node"));
         let mut child = command
-            .arg("node")
-            .args(["--name", &format!("n{}", i + 1)])
-            .args(["--dir".as_ref(), self.dir.join(format!("n{}", i + 1)).as_os_str()])
-            .args(["--peer", &self.peers[i], "--api", &self.apis[i], "--admin", &self.admins[i]])
-            .args(["--members", &self.peers[..self.members].join(",")])
             .args(&self.flags[i])
             .args((i == 0).then_some("--init"))
             .args(self.authority.iter().flat_map(|dir| ["--dev-ca".as_ref(), dir.as_os_str()]))
@@ -169,6 +171,28 @@ impl Cluster {
         tokio::spawn(listen(i, out, self.heard.clone(), self.apis.clone()));
         self.children[i] = Some(child);
         Ok(())
+    }
+
+    /// Gives a node its name, folder and addresses. An upgrade uses the environment: earlier builds have no flag for the
+    /// engine, and ignore the environment if they get flags.
+    fn configure(&self, i: usize, command: &mut Command) {
+        let (name, members) = (format!("n{}", i + 1), self.peers[..self.members].join(","));
+        let dir = self.dir.join(&name).display().to_string();
+        let settings = [
+            ("--name", "MILLET_NODE_NAME", &name),
+            ("--dir", "MILLET_NODE_DATA_DIR", &dir),
+            ("--peer", "MILLET_NODE_PEER_LISTEN", &self.peers[i]),
+            ("--api", "MILLET_NODE_API_LISTEN", &self.apis[i]),
+            ("--admin", "MILLET_NODE_ADMIN_LISTEN", &self.admins[i]),
+            ("--members", "MILLET_NODE_MEMBERS", &members),
+        ];
+        if self.is_upgrade {
+            let engine = std::env::var_os(ENGINE_VARIABLE).unwrap_or_else(|| ENGINES[i % 2].into());
+            command.env("MILLET_CLUSTER_ID", "realm").env(ENGINE_VARIABLE, engine).env_remove(URL_VARIABLE);
+            command.envs(settings.map(|(_, variable, value)| (variable, value)));
+        } else {
+            command.args(settings.into_iter().flat_map(|(flag, _, value)| [flag, value.as_str()]));
+        }
     }
 
     /// From its next start on the node is of this build.

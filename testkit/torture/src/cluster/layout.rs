@@ -26,6 +26,9 @@ pub const NODES: usize = WORKERS.end;
 /// The position of the clients, as an end of links.
 pub const CLIENTS: usize = NODES;
 
+/// Members take these in turn, unless the environment names one for all.
+const ENGINES: [&str; 2] = ["redb", "sled"];
+
 /// Ports within a network namespace, where everything is free.
 const PEER: u16 = 7400;
 const API: u16 = 7401;
@@ -100,6 +103,7 @@ impl Layout {
             // An image's root has a folder of the file system's own.
             dir: if member { folder.join("data") } else { folder },
             member,
+            engine: std::env::var("MILLET_NODE_STATE_ENGINE").unwrap_or_else(|_| ENGINES[i % 2].into()),
             hosts,
             peer: self.peers[i].to_string(),
             api: if member { String::new() } else { self.apis[i].to_string() },

@@ -96,6 +96,7 @@ fn config(spec: &NodeSpec) -> Config {
     config.node.roles = vec![if spec.member { "meta" } else { "worker" }.into()];
     // No quota: the fault `disk_full` must reach the disk, and the small disks have no room for a reserve.
     config.node.state_quota_bytes = 1 << 40;
+    config.node.state_engine = spec.engine.clone();
     config.node.data_dir = spec.dir.display().to_string();
     config.node.peer_listen = spec.peer.clone();
     config.node.api_listen = spec.api.clone();
