@@ -1,4 +1,4 @@
-//! The engines: a cache of log and snapshot (R19). redb runs on World's disk, so the power goes at every
+//! The engines: what a crash leaves of them (R19, S1). redb runs on World's disk, so the power goes at every
 //! change; sled does its own input and output and is killed and cut off in `kill` and `power`.
 
 use std::{collections::BTreeMap, io, path::Path, sync::Arc};
@@ -70,59 +70,46 @@ fn redb(disk: &SimDisk) -> io::Result<Arc<dyn Engine>> {
 
 /// How far a run came.
 struct Run {
-    /// The change at which it was closed last.
-    closed: u64,
-    /// At this one it was to be closed; how far that came nobody knows.
-    closing: u64,
-    /// It has not been opened since.
-    at_rest: bool,
+    /// The last change that succeeded. Each is a checkpoint.
+    durable: u64,
     result: io::Result<()>,
 }
 
 impl Run {
-    /// What the next process finds must be all that was closed, or nothing; nothing only if it may have been
-    /// open.
+    /// The next process must find that change or the one that was under way.
     fn check(&self, db: &dyn Engine, largest: usize, what: &str) -> u64 {
         let at = reached(db).unwrap();
-        let known = at == self.closed || at == self.closing || at == 0 && !self.at_rest;
-        assert!(known, "{what}: closed at {}, found {at}", self.closed);
+        assert!(at == self.durable || at == self.durable + 1, "{what}: at {at}, not {}", self.durable);
         assert!(rows(db).unwrap() == rows_after(at, largest), "{what}: whole at {at}");
         at
     }
 }
 
-/// Applies changes and guards every fourth; closed and opened half-way, closed at the end, wiped never.
+/// Applies changes; closed and opened half-way, closed at the end, wiped never.
 fn run(disk: &SimDisk, to: u64, largest: usize) -> Run {
-    let (mut closed, mut closing, mut at_rest) = (0, 0, false);
+    let mut durable = 0;
     let mut go = || {
         for half in [1..=to / 2, to / 2 + 1..=to] {
             let db = redb(disk)?;
-            at_rest = false;
-            assert_eq!(reached(&*db)?, closed, "what was closed is used again");
-            let last = *half.end();
+            assert_eq!(reached(&*db)?, durable, "what was closed is used again");
             for n in half {
                 apply(&*db, n, largest)?;
-                if n % 4 == 0 {
-                    db.guard()?;
-                }
+                durable = n;
             }
-            closing = last;
             db.close()?;
-            (closed, at_rest) = (last, true);
         }
         Ok(())
     };
     let result = go();
-    Run { closed, closing, at_rest, result }
+    Run { durable, result }
 }
 
-fn redb_is_what_was_closed_or_empty(to: u64, largest: usize, cuts: u64, every: u64) -> u64 {
+fn redb_keeps_its_checkpoints(to: u64, largest: usize, cuts: u64, every: u64) -> u64 {
     let mut kept = 0;
     for k in (0..1_000_000).step_by(every as usize) {
         let disk = SimDisk::new();
         disk.power_off_after(k);
-        // A process that is to open it may have begun to.
-        let run = Run { at_rest: false, ..run(&disk, to, largest) };
+        let run = run(&disk, to, largest);
         for seed in 0..cuts {
             let after = disk.fork();
             after.power_cut(if seed == 0 { Cut::DropUnsynced } else { Cut::KeepSome(k * 13 + seed) });
@@ -143,16 +130,16 @@ fn redb_is_what_was_closed_or_empty(to: u64, largest: usize, cuts: u64, every: u
 
 #[test]
 fn r19_redb_is_what_was_closed_or_empty_when_the_power_goes_at_any_write() {
-    let crashes = redb_is_what_was_closed_or_empty(16, 3 << 10, 3, 1);
+    let crashes = redb_keeps_its_checkpoints(6, 3 << 10, 3, 1);
     assert!(crashes > 100, "every change of the disk: {crashes}");
 }
 
 #[test]
 fn r19_redb_does_so_with_values_up_to_4_mib() {
-    redb_is_what_was_closed_or_empty(16, usize::MAX, 2, 9);
+    redb_keeps_its_checkpoints(8, usize::MAX, 2, 9);
 }
 
-/// A full or failing disk is an error at once, named; the next process has what was closed, or nothing. After
+/// A full or failing disk is an error at once, named; the next process has the last checkpoint. After
 /// a failed sync the page cache has more, and is not believed.
 #[test]
 fn r19_redb_on_a_full_or_failing_disk_says_so_and_is_whole_afterwards() {
@@ -163,7 +150,7 @@ fn r19_redb_on_a_full_or_failing_disk_says_so_and_is_whole_afterwards() {
         for k in 0..10_000 {
             let disk = SimDisk::new();
             fail(&disk, k);
-            let run = run(&disk, 12, 16 << 10);
+            let run = run(&disk, 4, 16 << 10);
             if let Err(e) = &run.result {
                 assert!(e.to_string().contains(errno), "failure {k}: {e}");
             }
@@ -171,8 +158,6 @@ fn r19_redb_on_a_full_or_failing_disk_says_so_and_is_whole_afterwards() {
             for cut in [Cut::DropUnsynced, Cut::ProcessOnly] {
                 let after = disk.fork();
                 after.power_cut(cut);
-                // A process whose opening failed may have begun to.
-                let run = Run { at_rest: run.result.is_ok(), result: Ok(()), ..run };
                 run.check(&*redb(&after).unwrap(), 16 << 10, &format!("failure {k}, {errno}, {cut:?}"));
             }
             if run.result.is_ok() {
@@ -202,7 +187,7 @@ fn r19_redb_whose_disk_fails_while_it_opens_says_so_and_is_whole_afterwards() {
             }
             let after = disk.fork();
             after.power_cut(Cut::ProcessOnly);
-            let run = Run { closed: 12, closing: 12, at_rest: false, result: Ok(()) };
+            let run = Run { durable: 12, result: Ok(()) };
             run.check(&*redb(&after).unwrap(), 16 << 10, &format!("failure {k}, {errno}"));
         }
         assert!(refused > 0, "{errno}: an opening that writes nothing would be a weak test");

@@ -62,36 +62,6 @@ fn count(verdicts: &[Verdict]) -> [usize; 3] {
     [Verdict::Same, Verdict::Behind, Verdict::Refused].map(|v| verdicts.iter().filter(|w| **w == v).count())
 }
 
-#[test]
-fn r19_redb_with_any_flipped_bit_is_rebuilt() {
-    let disk = SimDisk::new();
-    let open = |disk: &SimDisk| {
-        engine::open(EngineKind::Redb, Arc::new(disk.clone()), Path::new("/data/state"), CACHE)
-    };
-    let db = open(&disk).unwrap();
-    (1..=CHANGES).for_each(|n| apply(&*db, n, LARGEST).unwrap());
-    db.close().unwrap();
-    drop(db);
-    disk.power_cut(Cut::ProcessOnly);
-    let path = disk.paths().into_iter().find(|p| p.ends_with("state.redb")).unwrap();
-    let bytes = disk.read(&path).unwrap();
-    let dice = SeededEntropy::new(7);
-    // The header byte by byte; of the rest, bytes that are something.
-    let used: Vec<usize> = (512..bytes.len()).filter(|at| bytes[*at] != 0).collect();
-    let sampled = (0..600).map(|_| used[dice.below(used.len() as u64) as usize]);
-    let verdicts: Vec<_> = (0..512)
-        .chain(sampled)
-        .map(|byte| {
-            let bad = disk.fork();
-            bad.flip_bit(&path, byte as u64, (dice.below(8)) as u8);
-            look(|| open(&bad), &format!("byte {byte} of {}", bytes.len()))
-        })
-        .collect();
-    let [same, behind, refused] = count(&verdicts);
-    println!("redb: {same} as it was, {behind} rebuilt, {refused} refused");
-    assert_eq!([same, behind, refused], [0, verdicts.len(), 0], "the seal is over the whole file");
-}
-
 /// A value that changes after it was opened is found when it is read, and then nothing is served any more.
 #[test]
 fn r19_a_value_that_changes_on_the_disk_under_redb_is_an_error_and_not_served() {
@@ -101,7 +71,7 @@ fn r19_a_value_that_changes_on_the_disk_under_redb_is_an_error_and_not_served() 
     db.apply(&[("key".into(), Some(value.clone())), ("other".into(), Some("x".into()))], Some(b"mark"))
         .unwrap();
     db.guard().unwrap();
-    let path = disk.paths().into_iter().find(|p| p.ends_with("state.redb")).unwrap();
+    let path = disk.paths().into_iter().find(|p| p.ends_with("rows-1.redb")).unwrap();
     let bytes = disk.read(&path).unwrap();
     let mut met = 0;
     for at in bytes.windows(64).enumerate().filter(|(_, w)| *w == &value[1000..1064]).map(|(at, _)| at) {
@@ -181,6 +151,21 @@ pub fn write_below(root: &Path, files: &[(String, Vec<u8>)]) {
     }
 }
 
+/// redb finds a damaged page only when it reads it. The member then stops, and its next start uses the snapshot (S2, S4).
+async fn has_everything(one: One, started: &Started, setup: &Setup, mut book: Book) -> Result<(), String> {
+    let why = tokio::select! {
+        checked = one.check(2, &mut book) => return checked,
+        why = started.failed() => why,
+    };
+    if !why.contains("/data/state") || !why.contains("damaged") {
+        return Err(why);
+    }
+    drop(one);
+    started.abandon().await;
+    let one = One::start(setup, started).await.map_err(|error| error.to_string())?;
+    one.check(3, &mut book).await
+}
+
 /// Every file of a member that was stopped in order: identity, log, snapshots, engine.
 #[test]
 fn g2_a_member_with_any_flipped_bit_refuses_by_name_or_has_everything() {
@@ -223,7 +208,7 @@ fn g2_a_member_with_any_flipped_bit_refuses_by_name_or_has_everything() {
                         assert!(e.to_string().contains("/data/"), "{what}: it does not say where: {e}");
                     }
                     Ok(one) => {
-                        if let Err(why) = one.check(2, &mut book.clone()).await {
+                        if let Err(why) = has_everything(one, &started, &setup(&bad), book.clone()).await {
                             panic!("{what}: {why}");
                         }
                     }

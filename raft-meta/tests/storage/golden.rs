@@ -144,7 +144,7 @@ fn data_directories_of_every_version_open_with_exactly_what_was_written() {
             Some((_, engine)) => {
                 let state = temp.path().join("copy");
                 copy(name, &state);
-                let is_rebuilt = name.starts_with("v1-") || name == "v2-sled";
+                let is_rebuilt = name.starts_with("v1-") || name.starts_with("v2-") || name == "v3-redb";
                 assert_eq!(holds_something(&state, *engine), !is_rebuilt, "{name}");
                 read_member(&dir, *engine, &told);
             }

@@ -9,10 +9,11 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use millet_core::{SessionId, world::Disk};
 use millet_raft_meta::{
     EngineKind,
-    engine::{Engine, Put, SledEngine},
+    engine::{Engine, Put, RedbEngine, SledEngine},
 };
 use millet_testkit::{Cut, SimDisk, until_async};
 use parking_lot::Mutex;
@@ -118,7 +119,12 @@ fn simulated(disk: &SimDisk) -> Setup {
     Setup { snapshot_every: 10, ..Setup::new(Arc::new(disk.clone()), Path::new("/data"), EngineKind::Redb) }
 }
 
-/// The engine may be the only whole copy: a start that cannot be must not end its seal. Nothing is gone
+/// The mark of redb's checkpoint. Leaves the disk as it is.
+fn checkpoint_mark(disk: &SimDisk) -> Option<Bytes> {
+    RedbEngine::open(Arc::new(disk.fork()), Path::new("/data/state"), CACHE).unwrap().mark().unwrap()
+}
+
+/// The engine may be the only whole copy: a start that fails must keep it. Nothing is gone
 /// then, and what was wrong can be mended.
 #[test]
 fn g2_a_start_that_fails_leaves_the_engine_that_was_closed() {
@@ -127,8 +133,8 @@ fn g2_a_start_that_fails_leaves_the_engine_that_was_closed() {
         let mut paths = disk.paths().into_iter();
         paths.find(|p| p.to_str().is_some_and(|p| p.contains(part))).expect("both groups have snapshots")
     };
-    let (life, meta) = (named("state/life"), named("snapshot-0-"));
-    let sealed = disk.read(&life).unwrap();
+    let (checkpoint, meta) = (named("state/checkpoint"), named("snapshot-0-"));
+    let before = disk.read(&checkpoint).unwrap();
     // Whether it is damaged; else it is missing, which is found out only after the engine was opened.
     for (path, flipped) in [(&meta, true), (&meta, false)] {
         let (bad, what) = (disk.fork(), format!("{}, flipped: {flipped}", path.display()));
@@ -142,8 +148,9 @@ fn g2_a_start_that_fails_leaves_the_engine_that_was_closed() {
             assert!(One::start(&simulated(&bad), &started).await.is_err(), "{what}");
             started.abandon().await;
         });
-        let now = bad.read(&life).unwrap_or_else(|e| panic!("{what}: the seal is gone: {e}"));
-        assert!(now == sealed || !flipped, "{what}: the engine was opened");
+        let now = bad.read(&checkpoint).unwrap_or_else(|e| panic!("{what}: the checkpoint is gone: {e}"));
+        assert!(checkpoint_mark(&bad).is_some(), "{what}: the engine is empty");
+        assert!(now == before || !flipped, "{what}: the engine was opened");
     }
     on_runtime(async {
         let one = One::start(&simulated(&disk), &Started::default()).await.unwrap();
@@ -153,27 +160,28 @@ fn g2_a_start_that_fails_leaves_the_engine_that_was_closed() {
 }
 
 /// The engine has all that the snapshot held: it writes a new one, and the next start needs no engine. Where
-/// it was not closed, nobody has those rows, and nothing is touched.
+/// it has no checkpoint, nobody has those rows, and nothing is removed.
 #[test]
 fn g2_a_damaged_snapshot_beside_an_engine_that_was_closed_is_written_anew() {
     let (disk, book) = stopped();
     let named = |disk: &SimDisk, part: &str| {
         disk.paths().into_iter().find(|p| p.to_str().is_some_and(|p| p.contains(part)))
     };
-    let (life, snapshot) = (named(&disk, "state/life").unwrap(), named(&disk, "snapshot-1-").unwrap());
+    let (checkpoint, snapshot) =
+        (named(&disk, "state/checkpoint").unwrap(), named(&disk, "snapshot-1-").unwrap());
     disk.flip_bit(&snapshot, 40, 3);
-    let unclosed = disk.fork();
-    unclosed.remove(&life).unwrap();
+    let lost = disk.fork();
+    lost.remove(&checkpoint).unwrap();
     // The log is opened first.
-    let kept = || unclosed.paths().into_iter().filter(|p| !p.starts_with("/data/log")).collect::<Vec<_>>();
+    let kept = || lost.paths().into_iter().filter(|p| !p.starts_with("/data/log")).collect::<Vec<_>>();
     let before = kept();
     on_runtime(async {
         let started = Started::default();
-        let refused = One::start(&simulated(&unclosed), &started).await.err().expect("refused").to_string();
+        let refused = One::start(&simulated(&lost), &started).await.err().expect("refused").to_string();
         assert!(refused.contains("snapshot-1-") && refused.contains("damaged"), "{refused}");
         started.abandon().await;
     });
-    assert_eq!(kept(), before);
+    assert!(before.iter().all(|path| kept().contains(path)), "{:?} of {before:?}", kept());
     let mut book = book.into_inner();
     on_runtime(async {
         let one = One::start(&simulated(&disk), &Started::default()).await.unwrap();
@@ -182,7 +190,8 @@ fn g2_a_damaged_snapshot_beside_an_engine_that_was_closed_is_written_anew() {
         one.member.abandon().await;
     });
     disk.power_cut(Cut::ProcessOnly);
-    assert_eq!(named(&disk, "state/life"), None, "the next start has the snapshot and the log only");
+    // The next start has the snapshot and the log only.
+    disk.remove(&checkpoint).unwrap();
     on_runtime(async {
         let one = One::start(&simulated(&disk), &Started::default()).await.unwrap();
         one.check(3, &mut book).await.unwrap();
@@ -190,7 +199,7 @@ fn g2_a_damaged_snapshot_beside_an_engine_that_was_closed_is_written_anew() {
     });
 }
 
-/// The engine is the only whole copy until the new snapshot is durable: whenever the process ends before, its seal
+/// The engine is the only whole copy until the new snapshot is durable: whenever the process ends before, its mark
 /// is as it was.
 #[test]
 fn g2_a_process_that_ends_while_a_damaged_snapshot_is_written_anew_loses_no_copy() {
@@ -199,9 +208,9 @@ fn g2_a_process_that_ends_while_a_damaged_snapshot_is_written_anew_loses_no_copy
         let mut paths = disk.paths().into_iter();
         paths.find(|p| p.to_str().is_some_and(|p| p.contains(part))).expect("it is there")
     };
-    let (life, snapshot) = (named(&disk, "state/life"), named(&disk, "snapshot-1-"));
+    let snapshot = named(&disk, "snapshot-1-");
     disk.flip_bit(&snapshot, 40, 3);
-    let (sealed, damaged) = (disk.read(&life).unwrap(), disk.read(&snapshot).unwrap());
+    let (kept, damaged) = (checkpoint_mark(&disk).unwrap(), disk.read(&snapshot).unwrap());
     let killed = |changes| {
         let disk = disk.fork();
         disk.power_off_after(changes);
@@ -227,7 +236,7 @@ fn g2_a_process_that_ends_while_a_damaged_snapshot_is_written_anew_loses_no_copy
             assert!(changes > 10, "{changes} changes: nothing was tried");
             break;
         }
-        assert!(next.read(&life).is_ok_and(|now| now == sealed), "the seal is gone after {changes} changes");
+        assert_eq!(checkpoint_mark(&next).as_ref(), Some(&kept), "after {changes} changes");
         last = next;
     }
     let mut book = book.into_inner();

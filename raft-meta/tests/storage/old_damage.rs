@@ -221,7 +221,7 @@ fn g1a_a_bit_that_flips_under_a_running_redb_is_an_error_and_never_an_older_row_
         let bad = disk.fork();
         let db = redb(&bad);
         REDB.write(&*db, REDB_ROUNDS);
-        let path = bad.paths().into_iter().find(|p| p.ends_with("state.redb")).unwrap();
+        let path = bad.paths().into_iter().find(|p| p.ends_with("rows-1.redb")).unwrap();
         let bytes = bad.read(&path).unwrap();
         // Keys, and the beginnings of pages, where kinds, counts and references are.
         let at = loop {
@@ -241,7 +241,7 @@ fn g1a_a_bit_that_flips_under_a_running_redb_is_an_error_and_never_an_older_row_
     }
     println!("redb, flipped under it: running {running:?}, then {next:?}");
     assert!(
-        running.refused > flips / 4 && next.empty > flips / 4,
+        running.refused > flips / 10 && next.empty > flips / 10,
         "the flips met something: {running:?}, {next:?}"
     );
 }
@@ -254,8 +254,8 @@ fn g2_what_a_failed_sync_of_redb_lost_is_not_read_back_from_the_page_cache() {
     let db = redb(&disk);
     (1..=8).for_each(|n| apply(&*db, n, 3 << 10).unwrap());
     disk.fail_sync_after(0);
-    assert!(db.guard().unwrap_err().to_string().contains("os error 5"));
+    assert!(apply(&*db, 9, 3 << 10).unwrap_err().to_string().contains("os error 5"));
     drop(db);
     disk.power_cut(Cut::ProcessOnly);
-    assert_eq!(reached(&*redb(&disk)).unwrap(), 0, "it is rebuilt");
+    assert_eq!(reached(&*redb(&disk)).unwrap(), 8, "it is at its last checkpoint");
 }

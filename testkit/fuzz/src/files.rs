@@ -181,9 +181,9 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A good file of redb's.
-fn good() -> &'static [u8] {
-    static GOOD: OnceLock<Vec<u8>> = OnceLock::new();
+/// A disk with a good redb.
+fn good() -> &'static SimDisk {
+    static GOOD: OnceLock<SimDisk> = OnceLock::new();
     GOOD.get_or_init(|| {
         let disk = Arc::new(SimDisk::new());
         let engine =
@@ -192,16 +192,19 @@ fn good() -> &'static [u8] {
             (0..40u8).map(|n| (Bytes::from(vec![n; 9]), Some(Bytes::from(vec![n; 50])))).collect();
         engine.apply(&rows, Some(b"mark")).expect("room");
         engine.close().expect("room");
-        disk.read(Path::new("/redb/state.redb")).expect("its file")
+        disk.fork()
     })
 }
 
-/// redb's file with some bytes changed, or cut off: opened, or an error, or made anew; never half read. The
+/// A file of redb's with some bytes changed, or cut off: opened, or an error, or made anew; never half read. The
 /// engine's own checks run over whatever is there.
 pub(crate) fn redb(input: &[u8]) {
     let mut input = Input(input);
-    let mut file = good().to_vec();
-    if input.byte() & 0x80 != 0 {
+    let (disk, choice) = (Arc::new(good().fork()), input.byte());
+    let name = ["rows-1.redb", "rows-1.sums", "checkpoint"][usize::from(choice & 0x7f) % 3];
+    let path = Path::new("/redb").join(name);
+    let mut file = disk.read(&path).expect("its file");
+    if choice & 0x80 != 0 {
         file.truncate(usize::from(input.short()) * 512 % (file.len() + 1));
     }
     while !input.is_empty() && !file.is_empty() {
@@ -214,7 +217,8 @@ pub(crate) fn redb(input: &[u8]) {
         let change = input.byte();
         file[at] ^= change;
     }
-    let disk = disk("/redb/state.redb", &file);
+    disk.remove(&path).expect("its file");
+disk.create(&path, 0).expect("a new file").write_at(0, &file).expect("room");
     let Ok(engine) = RedbEngine::open(disk, Path::new("/redb"), 1 << 20) else { return };
     for (key, value) in engine.scan(b"", 1000, 1 << 20).unwrap_or_default() {
         assert!(key.len() == 9 && value.len() == 50 && key[0] == value[0], "a row that nobody wrote");
@@ -223,5 +227,5 @@ pub(crate) fn redb(input: &[u8]) {
 }
 
 pub(crate) fn redb_seeds() -> Vec<Vec<u8>> {
-    vec![vec![0], vec![0, 0, 9, 1], vec![0, 1, 0, 16, 4], vec![0x80, 100, 0], vec![0, 2, 3, 0, 7, 0, 1]]
+    vec![vec![0], vec![1, 0, 9, 1], vec![2, 0, 9, 1], vec![0, 1, 0, 16, 4], vec![0x80, 100, 0], vec![0, 2, 3, 0, 7, 0, 1]]
 }

@@ -216,7 +216,8 @@ async fn conforms(make: impl AsyncFn() -> OneReplica) {
 /// Shows G1a, G8.
 #[tokio::test]
 async fn the_state_machine_on_redb_conforms() {
-    conforms(async || OneReplica::new(fresh())).await;
+    let engine = || buffered(redb_engine(&SimDisk::new()), 1000);
+    conforms(async || OneReplica::new(StateGroup::open(engine()).unwrap())).await;
     store_suite::run(async || OneReplica { quota_bytes: None, ..OneReplica::new(fresh()) }).await;
 }
 

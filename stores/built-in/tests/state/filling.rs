@@ -1,8 +1,9 @@
-//! The engine while it is filled with a snapshot: nobody reads, copies or changes half of it, also when the
-//! filling ends before its end.
+//! An engine that is filled with a snapshot: nobody reads, copies or changes half of it, even if the filling fails.
+//! The map stands for sled, which is filled in place.
 
 use std::{
     io::{self, Read},
+    sync::Arc,
     time::Duration,
 };
 
@@ -12,13 +13,12 @@ use millet_core::{
     store::{Stored, Version},
 };
 use millet_proto::state::{Done, Op};
-use millet_state::{
-    group::{Applied, GroupMachine},
-    state::StateGroup,
-};
+use millet_state::{group::GroupMachine, state::StateGroup};
 use millet_testkit::SimDisk;
 
-use crate::state::{apply_history, content, expected, fresh, grain, history, redb_on, results, save, token};
+use crate::state::{
+    apply_history, content, expected, grain, history, map::Map, redb_on, results, save, token,
+};
 
 const SHARD: ShardId = ShardId(0);
 
@@ -27,7 +27,7 @@ fn acknowledged() -> (StateGroup, Option<Bytes>) {
     let of_shard =
         Op::OpenShard { ty: grain(1).ty, shard: SHARD, grant: token(5).epoch.grant, session: SessionId(5) };
     let value = Some(Bytes::from_static(b"acknowledged"));
-    let mut group = fresh();
+    let mut group = StateGroup::open(Arc::new(Map::default())).unwrap();
     results(&mut group, 1, vec![of_shard, save(1, token(5), 0, value.clone())]);
     (group, value)
 }
@@ -96,13 +96,25 @@ fn r2_a_read_that_waits_for_a_filling_that_fails_is_an_error_and_so_is_everythin
 /// A snapshot is checked where it ends. A flipped length makes its rows end before, unchecked.
 #[test]
 fn r19_a_snapshot_whose_rows_end_before_it_does_is_an_error_and_leaves_no_mark() {
-    let (applied, snapshot) = expected(2);
-    let disk = SimDisk::new();
+    is_refused(&[&u32::MAX.to_be_bytes()[..], &expected(2).1].concat(), io::ErrorKind::InvalidData);
+}
+
+#[test]
+fn a_snapshot_that_ends_early_is_an_error_and_leaves_no_mark() {
+    let (_, snapshot) = expected(30);
+    is_refused(&snapshot[..snapshot.len() / 2], io::ErrorKind::UnexpectedEof);
+}
+
+/// An engine without checkpoints starts over. redb keeps what it had (S3).
+fn is_refused(snapshot: &[u8], kind: io::ErrorKind) {
+    let (disk, map) = (SimDisk::new(), Arc::new(Map::default()));
+    for mut group in [redb_on(&disk), StateGroup::open(map.clone()).unwrap()] {
+        apply_history(&mut group, 1);
+        let error = group.restore(expected(2).0, Box::new(io::Cursor::new(snapshot.to_vec()))).unwrap_err();
+        assert_eq!(error.kind(), kind);
+    }
+    assert_eq!(StateGroup::open(map).unwrap().applied().index, 0);
+    assert_eq!(disk.paths().len(), 3, "the second engine is removed");
     let mut group = redb_on(&disk);
-    apply_history(&mut group, 1);
-    let early = [&u32::MAX.to_be_bytes()[..], &snapshot].concat();
-    let error = group.restore(applied, Box::new(io::Cursor::new(early))).unwrap_err();
-    assert_eq!(error.kind(), io::ErrorKind::InvalidData);
-    drop(group);
-    assert_eq!(redb_on(&disk).applied(), Applied::default(), "it starts over");
+    assert_eq!((group.applied(), content(&mut group)), expected(1));
 }

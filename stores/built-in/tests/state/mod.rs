@@ -5,6 +5,7 @@
 
 mod bounds;
 mod budgets;
+mod checkpoints;
 mod conformance;
 mod copies;
 mod filling;
@@ -54,8 +55,12 @@ fn redb_on(disk: &SimDisk) -> StateGroup {
     StateGroup::open(redb_engine(disk)).unwrap()
 }
 
+fn buffered(engine: Arc<dyn Engine>, limit: usize) -> Arc<dyn Engine> {
+    engine::buffered(engine, limit, Arc::new(checkpoints::Queued::default()))
+}
+
 fn fresh() -> StateGroup {
-    redb_on(&SimDisk::new())
+    StateGroup::open(buffered(redb_engine(&SimDisk::new()), 64 << 10)).unwrap()
 }
 
 fn entry(index: u64, command: &StateCommand) -> ApplyEntry {
@@ -295,21 +300,6 @@ fn a_snapshot_restores_the_same_state_into_either_engine() {
     }
 }
 
-#[test]
-fn a_snapshot_that_ends_early_is_an_error_and_leaves_no_mark() {
-    let (applied, snapshot) = expected(30);
-    let disk = SimDisk::new();
-    let mut group = redb_on(&disk);
-    apply_history(&mut group, 5);
-    let half = snapshot[..snapshot.len() / 2].to_vec();
-    assert_eq!(
-        group.restore(applied, Box::new(io::Cursor::new(half))).unwrap_err().kind(),
-        io::ErrorKind::UnexpectedEof
-    );
-    drop(group);
-    assert_eq!(redb_on(&disk).applied(), Applied::default(), "it starts over");
-}
-
 /// A copy is of one instant, however much changes while it is written.
 #[test]
 fn a_snapshot_is_consistent_while_entries_are_applied() {
@@ -429,9 +419,7 @@ fn both_engines_keep_their_promises() {
         engine_keeps_its_promises(|| engine::open(kind, real(), &dir, CACHE).unwrap());
         for limit in [0, CACHE as usize] {
             let dir = dir.join(limit.to_string());
-            engine_keeps_its_promises(|| {
-                Arc::new(Memtable::over(engine::open(kind, real(), &dir, CACHE).unwrap(), limit))
-            });
+            engine_keeps_its_promises(|| buffered(engine::open(kind, real(), &dir, CACHE).unwrap(), limit));
         }
     }
     let disk = SimDisk::new();

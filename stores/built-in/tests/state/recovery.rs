@@ -1,10 +1,10 @@
-//! After kills, power cuts and damage: an engine is a cache of log and snapshot (R19).
+//! After kills, power cuts and damage: sled is a cache of log and snapshot (R19), and redb has checkpoints (S1).
 
 use millet_testkit::process::Process;
 
 use super::*;
 
-fn sled(dir: &Path) -> Arc<dyn Engine> {
+pub fn sled(dir: &Path) -> Arc<dyn Engine> {
     engine::open(EngineKind::Sled, real(), dir, CACHE).unwrap()
 }
 
@@ -20,7 +20,7 @@ fn r19_an_engine_that_was_not_closed_is_rebuilt_from_snapshot_and_log() {
         group.engine().guard().unwrap();
         drop(group); // not closed
         let mut group = StateGroup::open(open()).unwrap();
-        assert_eq!(group.applied(), Applied::default(), "{kind:?}: nothing of it is believed");
+        assert_eq!(group.applied().index, if kind == EngineKind::Sled { 0 } else { 80 }, "{kind:?}");
         group.restore(at_snapshot, Box::new(io::Cursor::new(snapshot))).unwrap();
         apply_history(&mut group, 80);
         assert!(content(&mut group) == expected(80).1, "{kind:?}");
@@ -48,19 +48,17 @@ fn r19_an_engine_that_was_closed_is_used_again_as_often_as_it_is() {
 #[test]
 fn r19_an_engine_with_a_note_of_the_first_format_is_rebuilt() {
     for note in ["clean 0b5e\n", "running 0b5e\n", "clean/2 \n", "clean/2 0 0", "", "\u{ff}"] {
-        for kind in [EngineKind::Sled, EngineKind::Redb] {
-            let temp = tempfile::tempdir().unwrap();
-            let open = || engine::open(kind, real(), temp.path(), CACHE).unwrap();
-            let mut group = StateGroup::open(open()).unwrap();
-            apply_history(&mut group, 12);
-            group.engine().close().unwrap();
-            drop(group);
-            std::fs::write(temp.path().join("life"), note).unwrap();
-            let mut group = StateGroup::open(open()).unwrap();
-            assert_eq!(group.applied(), Applied::default(), "{kind:?}, {note:?}");
-            apply_history(&mut group, 12);
-            assert!(content(&mut group) == expected(12).1, "{kind:?}, {note:?}");
-        }
+        let temp = tempfile::tempdir().unwrap();
+        let open = || sled(temp.path());
+        let mut group = StateGroup::open(open()).unwrap();
+        apply_history(&mut group, 12);
+        group.engine().close().unwrap();
+        drop(group);
+        std::fs::write(temp.path().join("life"), note).unwrap();
+        let mut group = StateGroup::open(open()).unwrap();
+        assert_eq!(group.applied(), Applied::default(), "{note:?}");
+        apply_history(&mut group, 12);
+        assert!(content(&mut group) == expected(12).1, "{note:?}");
     }
 }
 
@@ -87,9 +85,10 @@ fn r19_the_guard_is_flush_and_then_a_sync_of_the_file_system_whose_failure_is_an
     apply_history(&mut group, 30);
     group.engine().close().unwrap();
     disk.power_cut(Cut::DropUnsynced);
-    let mut group = redb_on(&disk);
+    let mut group = StateGroup::open(buffered(redb_engine(&disk), usize::MAX)).unwrap();
     assert_eq!(group.applied().index, 30, "what was closed survives");
     assert!(content(&mut group) == expected(30).1);
+    apply_history(&mut group, 31);
     disk.fail_sync_after(0);
     assert!(group.engine().guard().is_err());
     assert!(group.engine().close().is_err(), "it is not noted as clean");
@@ -136,9 +135,9 @@ impl Disk for NoSync {
     }
 }
 
-/// Whatever a power cut leaves, redb comes back as it was closed, or empty, and the log does the rest.
+/// Whatever a power cut leaves, redb comes back at a checkpoint, and the log does the rest.
 #[test]
-fn r19_redb_comes_back_as_it_was_closed_or_empty_after_any_power_cut() {
+fn s1_the_machine_comes_back_at_a_checkpoint_after_any_power_cut() {
     let next = |group: &StateGroup| history_up_to(group.applied().index + 1, 20_000);
     let mut expected = vec![content(&mut fresh())];
     let mut whole = fresh();
@@ -146,10 +145,10 @@ fn r19_redb_comes_back_as_it_was_closed_or_empty_after_any_power_cut() {
         whole.apply(vec![next(&whole)]).unwrap();
         expected.push(content(&mut whole));
     }
-    let mut kept = 0;
     for seed in 0..40u64 {
         let disk = SimDisk::new();
-        let mut group = redb_on(&disk);
+        let start = || StateGroup::open(buffered(redb_engine(&disk), 50_000)).unwrap();
+        let mut group = start();
         let go_on = |group: &mut StateGroup, to: u64| -> io::Result<()> {
             while group.applied().index < to {
                 group.apply(vec![next(group)])?;
@@ -162,23 +161,19 @@ fn r19_redb_comes_back_as_it_was_closed_or_empty_after_any_power_cut() {
         go_on(&mut group, 12).unwrap();
         disk.power_off_after(seed * 5);
         let closed = go_on(&mut group, 40).and_then(|()| group.engine().close());
+        let durable = if closed.is_ok() { 40 } else { (group.applied().index - 1) / 5 * 5 };
         drop(group);
         disk.power_cut(if seed % 4 == 0 { Cut::DropUnsynced } else { Cut::KeepSome(seed) });
-        let mut group = redb_on(&disk);
+        let mut group = start();
         let index = group.applied().index;
-        assert!(
-            index == 40 || index == 0 && closed.is_err(),
-            "seed {seed}: found {index}, closed {closed:?}"
-        );
-        kept += usize::from(index == 40);
+        assert!(index >= durable, "seed {seed}: found {index}, durable was {durable}");
         assert!(content(&mut group) == expected[index as usize], "seed {seed}: whole at entry {index}");
         go_on(&mut group, 40).unwrap();
         assert!(content(&mut group) == expected[40], "seed {seed}");
     }
-    assert!((5..40).contains(&kept), "some were closed, some were not: {kept}");
 }
 
-/// `kill -9` while it writes: the engine comes back empty, and snapshot and log do the rest.
+/// `kill -9` while it writes: sled comes back empty, and redb at its last checkpoint.
 /// Shows G2b.
 #[test]
 fn r19_engines_survive_kill_9() {
@@ -199,9 +194,10 @@ fn r19_engines_survive_kill_9() {
             assert!(reached.is_some(), "{kind}: the child wrote");
             let engine = engine::open(kind.parse().unwrap(), real(), temp.path(), CACHE).unwrap();
             let mut group = StateGroup::open(engine).unwrap();
-            assert_eq!(group.applied().index, 0, "{kind}, round {round}: it was not closed");
-            apply_history(&mut group, 5);
-            assert!(content(&mut group) == expected(5).1, "{kind}, round {round}: goes on");
+            let index = group.applied().index;
+            assert!(if kind == "sled" { index == 0 } else { index >= round * 25 }, "{kind}: at {index}");
+            apply_history(&mut group, index + 5);
+            assert!(content(&mut group) == expected(index + 5).1, "{kind}, round {round}: goes on");
             group.engine().close().unwrap();
         }
     }

@@ -13,7 +13,7 @@ fn redb_gives_space_back_at_a_start_when_most_of_its_file_is_free() {
     const VALUES: u32 = 48;
     let (disk, dir) = (SimDisk::new(), Path::new("/state"));
     let open = || RedbEngine::open(Arc::new(disk.clone()), dir, 1 << 20).unwrap();
-    let bytes = || disk.open(&dir.join("state.redb")).unwrap().len().unwrap();
+    let bytes = || disk.open(&dir.join("rows-1.redb")).unwrap().len().unwrap();
     let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
     let engine = open();
     for n in 0..VALUES {
@@ -23,7 +23,7 @@ fn redb_gives_space_back_at_a_start_when_most_of_its_file_is_free() {
     drop(engine);
     let full = bytes();
     let engine = open();
-    assert!(bytes() >= full, "all of it is needed");
+    assert!(bytes() >= u64::from(VALUES) << 20, "all of it is needed");
     let gone: Vec<_> = (1..VALUES).map(|n| (key(n), None)).collect();
     engine.apply(&gone, Some(b"later")).unwrap();
     engine.close().unwrap();

@@ -1,0 +1,108 @@
+//! Which engine a start chooses, and how much of it the start reads.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use millet_core::world::{Disk, DiskFile};
+
+use super::*;
+
+#[test]
+fn a_folder_keeps_the_engine_that_it_has() {
+    for (files, found) in [
+        ("", None),
+        ("db/conf", Some(EngineKind::Sled)),
+        ("life state.redb", Some(EngineKind::Redb)),
+        ("rows-2.redb", Some(EngineKind::Redb)),
+        ("rows-2.redb db/conf", Some(EngineKind::Redb)),
+        ("state.redb db/conf", None),
+    ] {
+        let (disk, dir) = (SimDisk::new(), Path::new(DIR));
+        for path in files.split_whitespace().map(|file| dir.join(file)) {
+            disk.create_dir(path.parent().unwrap()).unwrap();
+            disk.create(&path, 0).unwrap();
+        }
+        for setting in [EngineKind::Sled, EngineKind::Redb] {
+            assert_eq!(setting.or_found(&disk, dir).unwrap(), found.unwrap_or(setting), "{files}");
+        }
+    }
+}
+
+/// With its debug assertions redb reads every page at a start, so the `dev` profile turns them off.
+#[test]
+fn a_start_after_a_kill_reads_about_as_much_at_ten_times_the_size() {
+    let [small, large] = [200, 2000].map(|row_count| {
+        let disk = SimDisk::new();
+        let engine = open(&disk).unwrap();
+        let mut second = engine.checkpoints().unwrap().stage().unwrap();
+        second.put(&Vec::from_iter((0..row_count).map(|number| put(number, 1, 3000)))).unwrap();
+        second.switch(Some(b"installed")).unwrap();
+        let after_install = bytes_of_start(&disk);
+        apply(&*engine, 1).unwrap();
+        after_install.max(bytes_of_start(&disk))
+    });
+    assert!(small > 0 && large <= 2 * small, "{large} bytes against {small}");
+}
+
+fn bytes_of_start(disk: &SimDisk) -> usize {
+    let disk = Arc::new(Counted(after(disk, Cut::ProcessOnly), Arc::default()));
+    let engine = engine::open(EngineKind::Redb, disk.clone(), Path::new(DIR), 1 << 20).unwrap();
+    assert!(engine.mark().unwrap().is_some());
+    disk.1.load(Relaxed)
+}
+
+/// A disk or a file, and the bytes read from it.
+struct Counted<T>(T, Arc<AtomicUsize>);
+
+impl Disk for Counted<SimDisk> {
+    fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Ok(Box::new(Counted(self.0.open(path)?, self.1.clone())))
+    }
+    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>> {
+        self.0.create(path, bytes)
+    }
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let bytes = self.0.read(path)?;
+        self.1.fetch_add(bytes.len(), Relaxed);
+        Ok(bytes)
+    }
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.0.list(dir)
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.0.remove(path)
+    }
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.create_dir(dir)
+    }
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.sync_dir(dir)
+    }
+    fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
+        self.0.sync_file_system(dir)
+    }
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        self.0.lock(path)
+    }
+}
+
+impl DiskFile for Counted<Box<dyn DiskFile>> {
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_at(offset, bytes)
+    }
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        self.1.fetch_add(into.len(), Relaxed);
+        self.0.read_at(offset, into)
+    }
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+    fn set_len(&self, bytes: u64) -> io::Result<()> {
+        self.0.set_len(bytes)
+    }
+    fn sync_data(&self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+}
