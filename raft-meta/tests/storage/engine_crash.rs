@@ -129,7 +129,7 @@ fn redb_keeps_its_checkpoints(to: u64, largest: usize, cuts: u64, every: u64) ->
 }
 
 #[test]
-fn r19_redb_is_what_was_closed_or_empty_when_the_power_goes_at_any_write() {
+fn s1_redb_is_at_a_checkpoint_when_the_power_goes_at_any_write() {
     let crashes = redb_keeps_its_checkpoints(6, 3 << 10, 3, 1);
     assert!(crashes > 100, "every change of the disk: {crashes}");
 }

@@ -12,7 +12,7 @@ pub const PAGE: &str = "docs/guarantees.md";
 /// The rules of ownership, commits, history and the edge.
 fn ids() -> impl Iterator<Item = String> {
     let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
-    rules('R', 34).chain(rules('T', 17)).chain(rules('H', 7)).chain(rules('E', 32))
+    rules('R', 34).chain(rules('T', 17)).chain(rules('H', 7)).chain(rules('E', 32)).chain(rules('S', 5))
 }
 
 /// Checks the page against the tests in the tree.

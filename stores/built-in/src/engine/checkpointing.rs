@@ -138,6 +138,7 @@ impl Engine for Checkpointing {
     }
 
     fn mark(&self) -> io::Result<Option<Bytes>> {
+        self.checkpoints.check()?;
         let layers = self.shared.layers.read();
         let mark = layers.active.mark.clone().or_else(|| layers.frozen.mark.clone());
         drop(layers);

@@ -27,7 +27,8 @@ pub struct Memtable {
 }
 
 impl Memtable {
-    /// Keeps about `limit` bytes of changes before `below`.
+    /// Keeps about `limit` bytes of changes before `below`, which must not be reused after a crash: it gets parts of
+    /// entries. [`buffered`](super::buffered) chooses the right buffer.
     pub fn over(below: Arc<dyn Engine>, limit: usize) -> Self {
         Self { below, limit, rows: RwLock::default(), order: Mutex::default() }
     }

@@ -61,12 +61,11 @@ impl RedbEngine {
         numbers.iter().filter(|n| !kept.contains(n)).try_for_each(|n| folder.remove(*n)).map_err(named)?;
         let number = numbers.last().max(kept.last()).copied().unwrap_or(0).wrapping_add(1);
         let cache_bytes = usize::try_from(cache_bytes).unwrap_or(usize::MAX);
-        let is_new = checkpoint.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         let blocks = checkpoint.and_then(|checkpoint| Blocks::open(&folder, checkpoint)).map_err(named);
         let tables = match blocks.and_then(|blocks| Tables::open(blocks, cache_bytes)) {
             Err(why) if is_damage(&why) => {
-                if !is_new {
-                    tracing::warn!(%why, "the state engine is damaged, and is not used");
+                if !kept.is_empty() {
+                    tracing::warn!(%why, "the state engine has no whole checkpoint, and is not used");
                 }
                 create(&folder, number, cache_bytes)?
             }
