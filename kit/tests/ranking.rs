@@ -109,6 +109,26 @@ async fn a_load_looks_up_few_positions_and_any_first_use_of_a_run_is_exact() {
     assert!(order.after(0, position).map(index).eq(1..SLOTS.into()));
 }
 
+#[tokio::test]
+async fn a_load_orders_scores_of_any_spread() {
+    let spreads: [fn(i64) -> i64; 5] = [
+        |any| any,
+        |any| any >> (any & 63),
+        |any| any % 2,
+        // A float cannot tell these apart.
+        |any| i64::MAX - (any & 2_047),
+        |any| [i64::MIN, 0, i64::MAX, any % 1_000][any as usize % 4],
+    ];
+    let mut random = SmallRng::seed_from_u64(60);
+    for (number, spread) in spreads.into_iter().enumerate() {
+        let positions = Vec::from_iter((1..=50_000).map(|update| (spread(random.random()), update)));
+        let position = |slot: u32| positions[slot as usize];
+        let mut order = Order::of(positions.len() as u32, position).await;
+        let loaded = Vec::from_iter(order.after(0, position).map(position));
+        assert!(loaded.len() == positions.len() && loaded.is_sorted_by(|a, b| a < b), "spread {number}");
+    }
+}
+
 #[test]
 fn records_keep_their_stored_text() {
     let all = [(0, UNRANKED), (31, (-1, 32)), (u32::MAX, (i64::MIN, u64::MAX)), (1, (i64::MAX, 1))];

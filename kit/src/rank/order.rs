@@ -15,6 +15,8 @@ const SAMPLE_SLOTS: u32 = 256;
 const RUN_SAMPLES: usize = 24;
 /// A load searches the runs of so many entries together.
 const BATCH_ENTRIES: usize = 64;
+/// A [`Guide`] has about so many cells for each run.
+const RUN_CELLS: u64 = 8;
 /// Slots that a load distributes without letting other grains run.
 const YIELD_SLOTS: u32 = 1 << 15;
 
@@ -28,10 +30,41 @@ pub(super) struct Order {
     sums: Vec<u32>,
 }
 
+/// Narrows a load's search to the runs that can hold a score. Its cells have equal widths on the [`log_scale`].
+struct Guide {
+    lowest: i64,
+    highest: i64,
+    shift: u32,
+    /// The first run of each cell. That is also the last run of the cell before.
+    first_runs: Vec<u32>,
+}
+
+impl Guide {
+    /// `bounds` lacks that of the last run.
+    fn new(bounds: &[i128]) -> Self {
+        let [lowest, highest] = [bounds.first(), bounds.last()].map(|end| end.copied().map_or(0, log_scale));
+        let span = highest.abs_diff(lowest);
+        let shift = (span / (RUN_CELLS * bounds.len() as u64 + 1)).next_power_of_two().ilog2();
+        let guide = Self { lowest, highest, shift, first_runs: Vec::new() };
+        let first_run = |cell| bounds.partition_point(|bound| guide.cell(*bound) < cell) as u32;
+        Self { first_runs: (0..=guide.cell(i128::MAX) + 1).map(first_run).collect(), ..guide }
+    }
+
+    fn cell(&self, position: i128) -> usize {
+        ((log_scale(position).clamp(self.lowest, self.highest) - self.lowest) >> self.shift) as usize
+    }
+
+    fn runs_for(&self, position: i128) -> Range<usize> {
+        let cell = self.cell(position);
+        self.first_runs[cell] as usize..self.first_runs[cell + 1] as usize + 1
+    }
+}
+
 impl Order {
     /// Orders the slots that are not `UNRANKED`.
     pub async fn of(slot_count: u32, position_of: impl Fn(u32) -> Position) -> Self {
         let bounds = sampled_bounds(slot_count, &position_of);
+        let guide = Guide::new(&bounds[..bounds.len() - 1]);
         let capacity = slot_count as usize / bounds.len() * 4 / 3;
         let mut runs = Vec::from_iter(bounds.iter().map(|_| Vec::with_capacity(capacity)));
         for first in (0..slot_count).step_by(YIELD_SLOTS as usize) {
@@ -42,6 +75,7 @@ impl Order {
                 first..slot_count.min(first.saturating_add(YIELD_SLOTS)),
                 &position_of,
                 &bounds,
+                &guide,
                 &mut runs,
             );
         }
@@ -205,14 +239,21 @@ fn distribute(
     slots: Range<u32>,
     position_of: impl Fn(u32) -> Position,
     bounds: &[i128],
+    guide: &Guide,
     runs: &mut [Vec<u32>],
 ) {
-    let entries = slots.map(|slot| (wide(position_of(slot)), slot, 0));
-    let mut entries = entries.filter(|(position, ..)| *position != wide(UNRANKED)).peekable();
     let mut batch = Vec::with_capacity(BATCH_ENTRIES);
-    while entries.peek().is_some() {
-        batch.extend(entries.by_ref().take(BATCH_ENTRIES));
-        let mut candidates = bounds.len();
+    for first in slots.clone().step_by(BATCH_ENTRIES) {
+        let mut candidates = 1;
+        for slot in (first..slots.end).take(BATCH_ENTRIES) {
+            let position = wide(position_of(slot));
+            if position != wide(UNRANKED) {
+                let possible = guide.runs_for(position);
+                candidates = candidates.max(possible.len());
+                batch.push((position, slot, possible.start));
+            }
+        }
+        batch.iter_mut().for_each(|(.., run)| *run = (bounds.len() - candidates).min(*run));
         while candidates > 1 {
             let half = candidates / 2;
             for (position, _, run) in &mut batch {
@@ -222,6 +263,12 @@ fn distribute(
         }
         batch.drain(..).for_each(|(_, slot, run)| runs[run].push(slot));
     }
+}
+
+/// Grows as the logarithm of the score does, and never falls. Most boards have many low scores and a few high ones.
+fn log_scale(position: i128) -> i64 {
+    let score = (position >> 64) as i64;
+    (score as f64).abs().to_bits().saturating_sub(0.5_f64.to_bits()).cast_signed() * score.signum()
 }
 
 /// The same order in one number, which is compared without a branch.
