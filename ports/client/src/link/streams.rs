@@ -1,6 +1,6 @@
 //! What a connection is sent from the copies of its streams, and their last messages before a farewell.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::{hint::black_box, sync::atomic::Ordering::Relaxed};
 
 use millet_core::BootTime;
 use serde_json::{Value, json};
@@ -16,6 +16,14 @@ use crate::{
 };
 
 impl Link {
+    /// Brings what [`Link::pull`] reads into the processor's cache.
+    pub(crate) fn prefetch(&self, now: Now) {
+        black_box((self.hears(now), self.output_while_listening(), self.has_finished_rooms()));
+        // Most messages are of the same stream as the last.
+        let heard = self.streams.cursor.and_then(|index| self.streams.list.get(index));
+        black_box(heard.map(|heard| (heard.until(), heard.missed, heard.place.earliest())));
+    }
+
     /// The streams, if they have changed, and whether the session is still a member of each. [`Link::pull`] numbers them
     /// in this order.
     pub(crate) fn changed_streams(&mut self) -> Option<impl ExactSizeIterator<Item = (&StreamName, bool)>> {

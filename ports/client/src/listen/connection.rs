@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::poll_fn,
+    hint::black_box,
     net::SocketAddr,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering},
@@ -141,6 +142,13 @@ impl Connection {
 }
 
 impl Driver for Connection {
+    fn prefetch(&self, now: Now) {
+        black_box((self.is_idle, self.armed, self.first));
+        self.subscriptions.iter().for_each(Subscription::prefetch);
+        self.link.prefetch(now);
+        self.port.prefetch();
+    }
+
     fn prepare(&mut self, now: Now) -> bool {
         let is_free = self.is_idle && !self.port.is_writing() && self.inbox.has_no_orders();
         if !is_free || now.boot >= self.armed {

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::{hub::Hub, inbox::Inbox};
+use crate::link::Now;
 
 /// Members of one task. A larger room uses several threads.
 const BATCH: usize = 512;
@@ -31,6 +32,7 @@ impl Batch {
                 continue;
             }
             let rest = self.0.len().saturating_sub(WRITES_AT_ONCE);
+            prefetch(&self.0[rest..], now);
             // Code runs much slower right after a system call, so all writes are made before the first is sent.
             for inbox in &self.0[rest..] {
                 // Before the read, so that a message which comes during the write queues the member again.
@@ -47,6 +49,13 @@ impl Batch {
             tokio::task::yield_now().await;
         }
     }
+}
+
+/// Takes all locks first, so that the cache misses of several connections overlap.
+fn prefetch(members: &[Arc<Inbox>], now: Now) {
+    members.iter().for_each(Inbox::prefetch);
+    let locked = Vec::from_iter(members.iter().map(|inbox| inbox.connection.try_lock()));
+    locked.iter().flatten().filter_map(|slot| slot.as_deref()).for_each(|it| it.prefetch(now));
 }
 
 impl Drop for Batch {

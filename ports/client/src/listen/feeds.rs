@@ -1,6 +1,7 @@
 //! The gateway's copies of streams: who reads each, and attaching to their owners (E12).
 
 use std::{
+    hint::black_box,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -108,6 +109,7 @@ impl Feeds {
         state.trim(now);
         feed.version.fetch_add(1, Ordering::SeqCst);
         if feed.is_room() && state.members.len() > 1 {
+            state.members.values().for_each(Inbox::prefetch);
             let members = state.members.values().filter(|inbox| inbox.enqueue()).cloned().collect();
             drop(state);
             fan_out(members);
@@ -230,6 +232,10 @@ impl Subscription {
             *leaving = if is_member { *leaving - 1 } else { *leaving + 1 };
         }
         self
+    }
+
+    pub(super) fn prefetch(&self) {
+        black_box((self.seen, self.is_room));
     }
 
     /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now, and so does this.

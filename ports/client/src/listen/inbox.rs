@@ -1,6 +1,7 @@
 //! How other tasks reach a connection: they wake it, leave it an order, or borrow it while its task waits.
 
 use std::{
+    hint::black_box,
     net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::{
@@ -37,6 +38,9 @@ pub(super) enum Input {
 pub(super) trait Driver: Send {
     /// Does all that is due. Only its own task calls this.
     fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<()>;
+
+    /// Reads the memory that `prepare` and `send` will need, and changes nothing. See [`Inbox::prefetch`].
+    fn prefetch(&self, now: Now);
 
     /// Makes a write of the rooms' new messages while the task waits. False if the task must do the rest.
     fn prepare(&mut self, now: Now) -> bool;
@@ -88,6 +92,12 @@ impl Inbox {
             None => input.too_late(),
         }
         self.waker.wake();
+    }
+
+    /// Brings it into the processor's cache. The misses of a loop overlap only if it has no atomic write.
+    pub(super) fn prefetch(self: &Arc<Self>) {
+        let is_locked = self.connection.is_locked() | self.inputs.is_locked();
+        black_box((Arc::strong_count(self), self.is_queued.load(Ordering::Relaxed), is_locked));
     }
 
     /// True if no fan-out has it yet. The caller must then give it to one.

@@ -1,6 +1,7 @@
 //! A client's socket: reads, writes that may take a while, and an orderly end.
 
 use std::{
+    hint::black_box,
     mem::MaybeUninit,
     pin::Pin,
     sync::atomic::Ordering,
@@ -64,6 +65,12 @@ impl Port {
 
     pub(super) fn bytes(&self) -> usize {
         self.unsent.capacity() + self.framing.bytes()
+    }
+
+    pub(super) fn prefetch(&self) {
+        // The only call that passes through a socket's wrappers and has no effect.
+        let is_vectored = self.socket.as_ref().is_some_and(|socket| socket.is_write_vectored());
+        black_box((is_vectored, self.bytes(), self.deadline));
     }
 
     /// Closes the socket at once.
