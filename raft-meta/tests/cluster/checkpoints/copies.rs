@@ -97,7 +97,6 @@ async fn a_directory_keeps_its_engine_and_members_change_engines_one_by_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s5_erased_bytes_leave_log_and_snapshots() {
     let cluster = Cluster::of(3, simulated()).await;
-    let mut saves = Saves::begin(&cluster, 0).await;
     let has_secret = |n: usize| {
         let disk = cluster.disk(n).sim.fork();
         let counts = |path: &PathBuf| {
@@ -112,6 +111,13 @@ async fn s5_erased_bytes_leave_log_and_snapshots() {
     let version = until_ok("a save", async || store.save(write, "my address".into()).await, LIMIT).await;
     assert!((0..3).any(has_secret));
     until_ok("it is erased", async || store.clear(Write { version, ..write }).await, LIMIT).await;
+    // The large values fill the first segment, which goes once both groups have purged it.
+    let (mut saves, meta) = (Saves::begin(&cluster, 20).await, cluster.meta());
+    for _ in 0..2 * super::EVERY {
+        // An entry that changes nothing: there is no such session.
+        let _refused = meta.undrain(SessionId(0)).await;
+        saves.add(1).await;
+    }
     saves.add_until("no file has the bytes", || !(0..3).any(has_secret)).await;
     cluster.end().await;
 }
