@@ -195,6 +195,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_backup_goes_on_until_its_pieces_stop() {
         let slow = stream::iter(0..5_u8).then(|byte| async move {
+            // tidy: sleep: the clock is paused
             tokio::time::sleep(STALL_LIMIT / 2).await;
             Ok::<_, Status>(wire::BackupPiece { data: vec![byte].into(), total_bytes: 0 })
         });

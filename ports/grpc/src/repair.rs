@@ -161,6 +161,7 @@ mod tests {
     use super::*;
 
     async fn slow(_: Request<Empty<Bytes>>) -> Result<Response<()>, Infallible> {
+        // tidy: sleep: the clock is paused
         tokio::time::sleep(limits::MAX_DEADLINE * 100).await;
         Ok(Response::new(()))
     }

@@ -8,11 +8,11 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt as _, stream};
+use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use millet_proto::wire::SnapshotChunk;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, sleep_until, timeout},
+    time::{MissedTickBehavior, interval, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -37,15 +37,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Slows a stream of chunks down to [`PACE`].
 pub(crate) fn paced<T: Send>(chunks: impl Stream<Item = T> + Send) -> impl Stream<Item = T> + Send {
-    let mut due = Instant::now();
-    chunks.then(move |chunk| {
-        let until = due;
-        due = (due + PACE).max(Instant::now());
-        async move {
-            sleep_until(until).await;
-            chunk
-        }
-    })
+    let mut pace = interval(PACE);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    chunks.zip(stream::poll_fn(move |cx| pace.poll_tick(cx).map(Some))).map(|(chunk, _)| chunk)
 }
 
 /// The chunks of a content, which is opened when the first is asked for. After an error they end without a last one.
@@ -106,7 +100,8 @@ pub(super) async fn receive(
     let into = Arc::clone(snapshots);
     let body = async move { drop(done.send(store(&into, may_stage, pieces).await)) };
     snapshots.threads.drive("snapshot-in", Box::pin(body)).map_err(failed)?;
-    let (mut received_bytes, mut reported) = (0, Instant::now());
+    let (mut received_bytes, mut reports) = (0, interval(REPORT_INTERVAL));
+    reports.reset();
     loop {
         let chunk = timeout(SILENCE, chunks.next()).await.ok().flatten();
         let chunk = chunk.ok_or_else(|| Status::aborted("the snapshot ended early"))??;
@@ -114,9 +109,9 @@ pub(super) async fn receive(
             return Err(Status::data_loss("a piece of the snapshot was damaged on its way"));
         }
         received_bytes += chunk.data.len() as u64;
-        if reported.elapsed() >= REPORT_INTERVAL {
+        if reports.tick().now_or_never().is_some() {
             tracing::info!(received_bytes, "a snapshot is coming from another member");
-            reported = Instant::now();
+            reports.reset();
         }
         if to.send(chunk.data).await.is_err() || chunk.last {
             break;
