@@ -152,9 +152,12 @@ fn data_directories_of_every_version_open_with_exactly_what_was_written() {
         }
     }
     assert!(
-        ["v1-log", "v1-redb", "v1-sled", "v2-redb", "v2-sled", "v3-log", "v3-redb", "v3-sled"]
-            .iter()
-            .all(|v| names.iter().any(|n| n == v)),
+        [
+            "v1-log", "v1-redb", "v1-sled", "v2-redb", "v2-sled", "v3-log", "v3-redb", "v3-sled", "v4-log",
+            "v4-redb", "v4-sled"
+        ]
+        .iter()
+        .all(|v| names.iter().any(|n| n == v)),
         "{names:?}"
     );
 }
