@@ -179,11 +179,25 @@ impl Directory {
         let engine = engine::buffered(engine, BUFFER_BYTES, Arc::clone(threads));
         let mut state = StateGroup::open(Arc::clone(&engine))?;
         let drafted = replay(&wal, STATE, &files, &mut state).and_then(|()| files.draft(state.snapshot()?));
-        let (closed, state) = (engine.close(), drafted?);
+        let (closed, state) = (engine.close(), drafted.map_err(|error| not_whole(old, error))?);
         closed?;
         let state_index = state.applied().index;
         Ok(Self { machine, identity: identity.clone(), state, state_index })
     }
+}
+
+/// The engine's own error names the scratch folder, and its advice is for a member whose cluster runs.
+fn not_whole(old: &Path, error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::InvalidData {
+        return error;
+    }
+    let text = error.to_string();
+    let cause = text.split_once("; ").map_or(&*text, |(cause, _advice)| cause);
+    let why = format!(
+        "{} or its snapshot is damaged or missing; use another member's directory, or restore a backup ({cause})",
+        old.join("state").display()
+    );
+    io::Error::new(error.kind(), why)
 }
 
 impl Source for Directory {
