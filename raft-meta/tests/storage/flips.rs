@@ -180,6 +180,8 @@ fn g2_a_member_with_any_flipped_bit_refuses_by_name_or_has_everything() {
         one.work(1, &Book::default(), &sizes, &mut |event| book.lock().note(event)).await;
         one.stop().await.unwrap();
     });
+    // A thread of the log may still remove the segment that it has prepared.
+    let disk = disk.fork();
     disk.power_cut(Cut::ProcessOnly);
     let (book, dice) = (book.into_inner(), SeededEntropy::new(3));
     let mut flips = Vec::new();
