@@ -26,7 +26,8 @@ use crate::{frame::discard_request, standard_services::replace, timeout};
 pub struct Repair {
     panics: Arc<AtomicU64>,
     default: Duration,
-    unhurried: &'static [&'static str],
+    unhurried: &'static str,
+    also_unhurried: &'static [&'static str],
     /// Maps OUT_OF_RANGE, tonic's code for an oversized message. Off for `api`, where a grain may return that code.
     is_inner: bool,
 }
@@ -34,15 +35,30 @@ pub struct Repair {
 impl Default for Repair {
     /// For callers from outside.
     fn default() -> Self {
-        Self { panics: Arc::default(), default: limits::DEFAULT_DEADLINE, unhurried: &[], is_inner: false }
+        Self {
+            panics: Arc::default(),
+            default: limits::DEFAULT_DEADLINE,
+            unhurried: "",
+            also_unhurried: &[],
+            is_inner: false,
+        }
     }
 }
 
 impl Repair {
     /// For calls between nodes, which enforce their own time limits and mostly omit `grpc-timeout`. Without the header
-    /// the limit is [`limits::MAX_DEADLINE`], or none for the paths `unhurried`.
-    pub fn inner(unhurried: &'static [&'static str]) -> Self {
-        Self { panics: Arc::default(), default: limits::MAX_DEADLINE, unhurried, is_inner: true }
+    /// the limit is [`limits::MAX_DEADLINE`], or none for the path `unhurried`.
+    pub fn inner(unhurried: &'static str) -> Self {
+        Self { default: limits::MAX_DEADLINE, unhurried, is_inner: true, ..Self::default() }
+    }
+
+    /// Gives these paths no default limit either.
+    pub fn also_unhurried(self, paths: &'static [&'static str]) -> Self {
+        Self { also_unhurried: paths, ..self }
+    }
+
+    fn is_unhurried(&self, path: &str) -> bool {
+        path == self.unhurried || self.also_unhurried.contains(&path)
     }
 }
 
@@ -92,7 +108,7 @@ where
         }
         let limit = match timeout::in_header(request.headers()) {
             Ok(Some(limit)) => Some(limit),
-            Ok(None) if self.layer.unhurried.contains(&request.uri().path()) => None,
+            Ok(None) if self.layer.is_unhurried(request.uri().path()) => None,
             Ok(None) => Some(self.layer.default),
             Err(kind) => return refuse(request, refused(kind, false)),
         };
@@ -168,12 +184,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_its_caller_limits_an_unhurried_call() {
-        for (path, named, is_cut) in [("/b", None, false), ("/b", Some("5S"), true), ("/c", None, true)] {
+        for (path, named, is_cut) in
+            [("/a", None, false), ("/b", None, false), ("/b", Some("5S"), true), ("/c", None, true)]
+        {
             let mut request = Request::post(path).header("content-type", "application/grpc");
             if let Some(named) = named {
                 request = request.header("grpc-timeout", named);
             }
-            let service = Repair::inner(&["/a", "/b"]).layer(tower::service_fn(slow));
+            let service = Repair::inner("/a").also_unhurried(&["/b"]).layer(tower::service_fn(slow));
             let response = service.oneshot(request.body(Empty::<Bytes>::new()).unwrap()).await.unwrap();
             assert_eq!(response.headers().contains_key("grpc-status"), is_cut, "{path} {named:?}");
         }

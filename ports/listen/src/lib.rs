@@ -32,10 +32,11 @@ pub use signs::{Signs, pulse};
 use tonic::service::Routes;
 use tower::Layer as _;
 
-/// The calls without a default deadline. They copy the store or wait for a change of members, under their own limits.
+/// A call without a default deadline: its duration grows with the snapshot, and its sender has a limit.
 #[doc(hidden)]
-pub const UNHURRIED: &[&str] = &[
-    "/millet.v1.Raft/Snapshot",
+pub const SNAPSHOT: &str = "/millet.v1.Raft/Snapshot";
+/// The other such calls. They copy the store or wait for a change of members, under their own limits.
+const UNHURRIED: &[&str] = &[
     "/millet.v1.Raft/Fetch",
     "/millet.v1.Members/Add",
     "/millet.v1.Members/Replace",
@@ -83,7 +84,13 @@ pub async fn bind(
 
 /// Puts the routes for calls between nodes behind a [`Repair`]. The API's routes have their own.
 pub fn inner(routes: Routes) -> Repaired<Routes> {
-    Repair::inner(UNHURRIED).layer(routes.prepare())
+    inner_repair().layer(routes.prepare())
+}
+
+/// The [`Repair`] of the peer and admin ports.
+#[doc(hidden)]
+pub fn inner_repair() -> Repair {
+    Repair::inner(SNAPSHOT).also_unhurried(UNHURRIED)
 }
 
 /// The connection limit that the table of ports gives for this protocol.

@@ -16,14 +16,14 @@ use tower::{
     layer::util::{Identity, Stack},
 };
 
-use super::{Port, Speaks, UNHURRIED, connections::guarded, protocol::STREAMS, seats};
+use super::{Port, Speaks, connections::guarded, inner_repair, protocol::STREAMS, seats};
 
 /// The layers of [`inner_server`].
 pub type Inner = Stack<Repair, Identity>;
 
 /// A [`server`] behind a [`Repair`], for the peer and admin ports. The API's routes have their own.
 pub fn inner_server() -> Server<Inner> {
-    server().layer(Repair::inner(UNHURRIED))
+    server().layer(inner_repair())
 }
 
 /// A gRPC server with our limits.
