@@ -1,5 +1,5 @@
 //! A snapshot on the wire: the bytes of a snapshot file, in chunks. They are read and stored on threads of their own, a
-//! few at a time, so neither memory nor any time limit grows with the store (S3).
+//! few at a time, so memory does not grow with the store, and only silence ends a transfer (S3).
 
 use std::{
     io::{self, Read as _, Write as _},

@@ -149,8 +149,7 @@ impl Snapshots {
         }
         let is_lent = self.is_lent();
         let waits = is_lent || uses_checkpoints && self.is_awaited.load(Relaxed);
-        let reserved = if uses_checkpoints { 0 } else { self.bytes() };
-        !waits || !has_room(reserved, self.files.free_bytes()) || log.is_full(self.bytes(), is_lent)
+        !waits || !has_room(self.bytes(), self.files.free_bytes()) || log.is_full(self.bytes(), is_lent)
     }
 
     /// Whether a snapshot is on its way, or its receiver is catching up.
