@@ -19,12 +19,16 @@ pub(super) fn rewrite(base: &[u8], runs: &[Run], new: &[u8]) -> Option<Vec<u8>> 
     let mut writer = Writer { bytes: Vec::with_capacity(base.len() + base.len() / 8), plain: new, done: 0 };
     writer.bytes.extend(u32::try_from(new.len()).ok()?.to_le_bytes());
     let (mut rest, mut at) = (base.get(4..)?, 0);
+    // Most sequences come out as they are in the base. They gather from here, and are copied at once.
+    let (mut unwritten, mut unwritten_at, mut stretch) = (rest, at, writer.stretch(runs, at));
     loop {
+        let (block_bytes, plain_bytes) = (unwritten.len() - rest.len(), at - unwritten_at);
         let token = take_byte(&mut rest)?;
         let literal_bytes = take_length(&mut rest, token >> 4)?;
         rest = rest.get(literal_bytes..)?;
         at += literal_bytes;
         let Some((offset, behind)) = rest.split_first_chunk::<2>() else {
+            writer.put_sequences(&unwritten[..block_bytes], plain_bytes);
             writer.put_literals(new.len(), 0);
             return Some(writer.bytes);
         };
@@ -34,9 +38,29 @@ pub(super) fn rewrite(base: &[u8], runs: &[Run], new: &[u8]) -> Option<Vec<u8>> 
             return None;
         }
         let end = at + MATCH_BYTES + take_length(&mut rest, token & LONG)?;
-        writer.keep_match(runs, at, end, offset);
+        if !stretch.as_ref().is_some_and(|stretch| is_unchanged(runs, stretch, at, end, offset)) {
+            writer.put_sequences(&unwritten[..block_bytes], plain_bytes);
+            writer.keep_match(runs, at, end, offset);
+            (unwritten, unwritten_at, stretch) = (rest, end, writer.stretch(runs, end));
+        }
         at = end;
     }
+}
+
+/// Whether the match `at..end` ends within `stretch`, and its whole source is still at `offset`.
+fn is_unchanged(runs: &[Run], stretch: &Run, at: usize, end: usize, offset: usize) -> bool {
+    let source = at - offset;
+    let holds_source = |run: &Run| {
+        let has_moved_alike = run.new_start + stretch.old_start == stretch.new_start + run.old_start;
+        has_moved_alike && run.old_start <= source && end - offset <= run.old_end
+    };
+    end <= stretch.old_end
+        && (stretch.old_start <= source || run_from(runs, source).is_some_and(holds_source))
+}
+
+/// The run that holds this position of the base, or else the next one.
+fn run_from(runs: &[Run], position: usize) -> Option<&Run> {
+    runs.iter().find(|run| position < run.old_end)
 }
 
 fn take_byte(rest: &mut &[u8]) -> Option<usize> {
@@ -61,12 +85,25 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    /// The run that holds `at`, cut off where LZ4's rules for the end apply. `None`: the output has not reached `at`.
+    fn stretch(&self, runs: &[Run], at: usize) -> Option<Run> {
+        let &Run { old_start, old_end, new_start } = run_from(runs, at)?;
+        let room = (self.plain.len() - self.done).saturating_sub(LAST_MATCH_BYTES);
+        let is_reached = new_start + at.checked_sub(old_start)? == self.done;
+        is_reached.then_some(Run { old_start, old_end: old_end.min(at + room), new_start })
+    }
+
+    /// Copies sequences of the base, which stand for the next `plain_bytes`.
+    fn put_sequences(&mut self, sequences: &[u8], plain_bytes: usize) {
+        self.bytes.extend_from_slice(sequences);
+        self.done += plain_bytes;
+    }
+
     /// Writes each piece of the base's match `at..end` that lies in a run, and whose source does too.
     fn keep_match(&mut self, runs: &[Run], mut at: usize, end: usize, offset: usize) {
-        let run_from = |position: usize| runs.iter().find(|run| position < run.old_end);
         while at < end {
             let source = at - offset;
-            let (Some(to), Some(from)) = (run_from(at), run_from(source)) else { return };
+            let (Some(to), Some(from)) = (run_from(runs, at), run_from(runs, source)) else { return };
             let removed_bytes = to.old_start.saturating_sub(at).max(from.old_start.saturating_sub(source));
             if removed_bytes > 0 {
                 at += removed_bytes;
@@ -125,11 +162,29 @@ mod tests {
         Value { bytes: bytes.to_vec().into(), is_compressed: true }.unpack().unwrap().to_vec()
     }
 
+    /// The format's definition: it copies no sequence.
+    fn match_by_match(base: &[u8], runs: &[Run], new: &[u8]) -> Vec<u8> {
+        let mut writer = Writer { bytes: (new.len() as u32).to_le_bytes().to_vec(), plain: new, done: 0 };
+        let (mut rest, mut end) = (&base[4..], 0);
+        loop {
+            let token = take_byte(&mut rest).unwrap();
+            let literal_bytes = take_length(&mut rest, token >> 4).unwrap();
+            let Some((offset, behind)) = rest[literal_bytes..].split_first_chunk::<2>() else { break };
+            rest = behind;
+            let at = end + literal_bytes;
+            end = at + MATCH_BYTES + take_length(&mut rest, token & LONG).unwrap();
+            writer.keep_match(runs, at, end, usize::from(u16::from_le_bytes(*offset)));
+        }
+        writer.put_literals(new.len(), 0);
+        writer.bytes
+    }
+
     fn patched(base: &[u8], new: &[u8]) -> Option<Vec<u8>> {
         let old = unpack(base);
         let (made, runs) = edits::apply(&old, &edits::between(&old, new, |_| true)?).unwrap();
         let bytes = rewrite(base, &runs, &made).unwrap();
         assert_eq!(unpack(&bytes), new);
+        assert_eq!(bytes, match_by_match(base, &runs, new));
         Some(bytes)
     }
 
