@@ -1,13 +1,13 @@
 //! Validates the settings of the client port, singly and in combination.
 
-use millet_edge::{proxy::Proxies, rules::Rules};
+use millet_rules::{Proxies, Rules};
 
 use super::{ConfigError, NodeSettings, SecuritySettings, parse::InvalidValue, refuse};
 
 /// The longest heartbeat and the longest grace period: ten minutes.
 const LONGEST_MS: u64 = 600_000;
 /// Half of the buffers must hold the largest packet.
-const LEAST_BUFFER_BYTES: u64 = 2 * millet_edge::limits::PACKET_BYTES as u64;
+const LEAST_BUFFER_BYTES: u64 = 2 * millet_rules::PACKET_BYTES as u64;
 
 /// Parses the text of `node.client_rules_file`. The error names the line.
 pub fn client_rules(text: &str) -> Result<Rules, String> {
@@ -112,6 +112,6 @@ pub(super) fn check_security(s: &SecuritySettings) -> Result<(), ConfigError> {
 fn is_safe_url(text: &str) -> bool {
     let Ok(url) = text.parse::<http::Uri>() else { return false };
     let Some(authority) = url.authority().filter(|it| !it.as_str().contains('@')) else { return false };
-    let is_here = millet_client::is_loopback(authority.host());
+    let is_here = millet_core::address::is_loopback(authority.host());
     url.scheme_str() == Some("https") || url.scheme_str() == Some("http") && is_here
 }

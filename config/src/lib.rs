@@ -27,7 +27,7 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 #[doc(hidden)]
 pub use clients::client_rules;
 pub use database_url::DatabaseUrl;
-use millet_core::limits;
+use millet_core::{limits, timing::Timing};
 use millet_directory::SessionTiming;
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
@@ -266,9 +266,9 @@ impl Config {
     }
 
     /// The timing of the metadata members.
-    pub fn timing(&self) -> millet_raft_meta::Timing {
+    pub fn timing(&self) -> Timing {
         let (c, ms) = (&self.cluster, Duration::from_millis);
-        millet_raft_meta::Timing {
+        Timing {
             tick: ms(c.tick_ms),
             heartbeat: ms(c.heartbeat_ms),
             election_min: ms(c.election_min_ms),

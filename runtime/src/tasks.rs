@@ -14,6 +14,7 @@ use std::{
     task::{Context, Waker},
 };
 
+pub(crate) use millet_core::inline::DEPTH;
 use millet_core::{BoxFuture, limits, wait::yield_once, world::Spawner};
 use parking_lot::Mutex;
 
@@ -28,8 +29,6 @@ const MIN_GROUP: usize = 4;
 thread_local! {
     /// Whether a task was made ready on this thread during the current poll.
     static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
-    /// Runs that have their first poll on their caller's stack, on this thread.
-    pub(crate) static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Notes that a turn woke a task that other threads cannot steal.
@@ -39,14 +38,7 @@ pub(crate) fn note_woken_task() {
 
 /// Runs `work`. Every run that it starts gets a task of its own, and none is polled on this stack.
 pub fn without_inline_turns<T>(work: impl FnOnce() -> T) -> T {
-    struct Restore(u32);
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            DEPTH.set(self.0);
-        }
-    }
-    let _restore = Restore(DEPTH.replace(limits::INLINE_DEPTH));
-    work()
+    millet_core::inline::without_inline_turns(work)
 }
 
 /// Whether a task is polled within [`without_inline_turns`]. A node does that while turns block its threads.

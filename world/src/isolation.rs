@@ -119,7 +119,7 @@ impl Isolation {
         *waiting = None;
         let _counted = self.polls.lock().clone();
         // A turn on this task's stack would block a thread under the wrong name.
-        tokio::task::block_in_place(|| millet_runtime::without_inline_turns(|| task.as_mut().poll(cx)))
+        tokio::task::block_in_place(|| millet_core::inline::without_inline_turns(|| task.as_mut().poll(cx)))
     }
 
     fn threads_of(&self, name: &'static str) -> Arc<Semaphore> {

@@ -4,7 +4,7 @@ use std::{fmt, future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use millet_core::BoxFuture;
-use millet_raft_meta::AddressBook;
+use millet_addresses::AddressBook;
 
 use super::sockets::{Listener, Net, Stream};
 
@@ -171,7 +171,7 @@ impl Net for Placed {
 mod tests {
     use std::future::pending;
 
-    use millet_raft_meta::Process;
+    use millet_addresses::Process;
     use parking_lot::Mutex;
 
     use super::*;

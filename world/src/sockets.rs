@@ -8,7 +8,7 @@ use std::{
 };
 
 use millet_core::BoxFuture;
-use millet_raft_meta::AddressBook;
+use millet_addresses::AddressBook;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

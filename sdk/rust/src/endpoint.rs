@@ -2,21 +2,15 @@
 
 use std::{
     error::Error,
-    net::IpAddr,
     sync::atomic::{AtomicU32, AtomicUsize, Ordering},
 };
 
+pub use millet_core::address::is_loopback;
 use tonic::{Status, transport::Channel};
 
 /// After a failed connect an endpoint is passed over this many times while others are there: no clock is
 /// needed, and a busy client tries again sooner than an idle one.
 const PASSES: u32 = 64;
-
-/// Whether this host, a name or an address, is the machine itself: nobody can listen on the way there.
-pub fn is_loopback(host: &str) -> bool {
-    let host = host.trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
 
 /// One address with its connection, which is made on first use and again when lost.
 pub(crate) struct Endpoint {

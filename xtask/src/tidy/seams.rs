@@ -66,7 +66,6 @@ const NAMED: &[Named] = &[
         library: "tonic",
         places: &[
             "proto",
-            "raft-meta/src/lib.rs",
             "raft-meta/src/member",
             "raft-meta/src/raft",
             "raft-meta/src/service",

@@ -8,7 +8,9 @@ mod upgrade;
 
 use bytes::{Buf as _, BytesMut};
 
-pub(crate) use self::{dictionary::Dictionary, upgrade::Upgrade};
+pub(crate) use millet_rules::Dictionary;
+
+pub(crate) use self::{dictionary::{put_coded_push, read_coded}, upgrade::Upgrade};
 pub use self::{
     framing::Framing,
     text::{as_object, escape, read_text},
@@ -18,7 +20,7 @@ use crate::Reason;
 /// A packet's type and its length.
 const HEAD_BYTES: usize = 4;
 /// A route has one byte for its length.
-pub const ROUTE_BYTES: usize = 255;
+pub const ROUTE_BYTES: usize = millet_rules::ROUTE_BYTES;
 /// Routes that begin so are the gateway's own.
 pub const OWN_ROUTES: &str = "millet.";
 /// The body of a heartbeat that wants an answer at once, between a gateway and our own clients.

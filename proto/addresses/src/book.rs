@@ -84,12 +84,14 @@ impl AddressBook {
     }
 
     /// The members that the settings name.
-    pub(crate) fn named(&self) -> &[String] {
+    #[doc(hidden)]
+    pub fn named(&self) -> &[String] {
         &self.named
     }
 
     /// This process's socket address; empty if it is reached by name only.
-    pub(crate) fn own(&self) -> String {
+    #[doc(hidden)]
+    pub fn own(&self) -> String {
         self.own.map_or_else(String::new, |own| own.to_string())
     }
 
@@ -165,7 +167,8 @@ impl AddressBook {
     }
 
     /// Replaces the member list with one that a member reported.
-    pub(crate) fn members_are(&self, members: impl Iterator<Item = (u64, String)>) {
+    #[doc(hidden)]
+    pub fn members_are(&self, members: impl Iterator<Item = (u64, String)>) {
         let members: Vec<_> = members.map(|(id, addr)| (id, Arc::from(addr))).collect();
         let mut rows = self.shared.rows.lock();
         if !members.is_empty() && rows.members != members {
@@ -175,7 +178,8 @@ impl AddressBook {
     }
 
     /// The current names of the reported members.
-    pub(crate) fn members(&self) -> Vec<Arc<str>> {
+    #[doc(hidden)]
+    pub fn members(&self) -> Vec<Arc<str>> {
         let rows = self.shared.rows.lock();
         let now =
             |(id, addr): &(u64, Arc<str>)| rows.member_names.get(id).map_or(addr, |(_, now)| now).clone();
@@ -183,17 +187,20 @@ impl AddressBook {
     }
 
     /// A member's current name, if it has reported one.
-    pub(crate) fn member(&self, id: u64) -> Option<String> {
+    #[doc(hidden)]
+    pub fn member(&self, id: u64) -> Option<String> {
         self.shared.rows.lock().member_names.get(&id).map(|(_, addr)| addr.to_string())
     }
 
     /// Rises with every change.
-    pub(crate) fn version(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn version(&self) -> u64 {
         self.shared.version.load(Ordering::Acquire)
     }
 
     /// The entries that changed after `version`, to send to other processes.
-    pub(crate) fn since(&self, version: u64) -> Vec<wire::Whereabouts> {
+    #[doc(hidden)]
+    pub fn since(&self, version: u64) -> Vec<wire::Whereabouts> {
         let rows = self.shared.rows.lock();
         let new = rows.names.iter().filter(|(_, row)| row.version > version);
         // Oldest first, so that the receiver records them in the original order.
@@ -201,12 +208,14 @@ impl AddressBook {
     }
 
     /// The known addresses of metadata members, without those of other nodes.
-    pub(crate) fn members_places(&self) -> Vec<wire::Whereabouts> {
+    #[doc(hidden)]
+    pub fn members_places(&self) -> Vec<wire::Whereabouts> {
         self.since(0).into_iter().filter(|place| place.member != 0).collect()
     }
 
     /// Merges the entries that another process sent.
-    pub(crate) fn heard(&self, news: &[wire::Whereabouts]) {
+    #[doc(hidden)]
+    pub fn heard(&self, news: &[wire::Whereabouts]) {
         for w in news {
             let process = match (w.session, w.member) {
                 (0, 0) => continue,
