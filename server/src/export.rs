@@ -2,7 +2,6 @@
 
 use std::{
     io::Write as _,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -13,7 +12,7 @@ use millet::{
     config::Config,
     core::{offer::Offer, text},
     node::read_database,
-    world::World,
+    world::{World, private::Scratch},
 };
 use millet_data::{Backup, ExportedBackup};
 use millet_raft_meta::backup::{BackupReader, verify};
@@ -49,9 +48,7 @@ impl Export {
         let named = self.named(&world)?;
         ensure!(self.to.symlink_metadata().is_err(), "{to} exists; name a new file");
         let folder = self.to.parent().unwrap_or(Path::new("."));
-        let private = std::fs::Permissions::from_mode(0o700); // tidy: seam: a tool's output, outside any node
-        let scratch =
-            tempfile::Builder::new().prefix("millet-export-").permissions(private).tempdir_in(folder)?;
+        let scratch = Scratch::new(folder, "millet-export-").with_context(|| format!("cannot write beside {to}"))?;
         let backup = match &self.backup {
             Some(file) => read_file(&world, file, &scratch.path().join("state"))?,
             None => {
@@ -60,7 +57,7 @@ impl Export {
                 read_database(&world, &config).await?
             }
         };
-        let mut out = tempfile::NamedTempFile::new_in(&scratch)?;
+        let mut out = tempfile::NamedTempFile::new_in(scratch.path())?;
         let write = async |lines: &str| {
             // Lets a signal end the command, which removes the scratch folder.
             tokio::task::yield_now().await;

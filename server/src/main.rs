@@ -105,7 +105,6 @@ fn main() -> ExitCode {
 }
 
 /// Exit codes: the command's, or 128 and the signal that ended it; 125 to 127 if it was not run.
-#[cfg(target_os = "linux")]
 fn launch(command: &[OsString]) -> ExitCode {
     match millet::launcher::run(command) {
         Ok(code) => code.into(),
@@ -114,12 +113,6 @@ fn launch(command: &[OsString]) -> ExitCode {
             e.code().into()
         }
     }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn launch(_: &[OsString]) -> ExitCode {
-    eprintln!("error: only Linux has what a launcher needs; start the node itself");
-    ExitCode::from(125)
 }
 
 /// A member's address, as it is dialled.

@@ -65,7 +65,7 @@ pub(super) fn on_idle() {
     let Some(connection) = connection.upgrade().filter(|c| c.lock().backoff.may_poll()) else { return };
     while flushed.elapsed() < WINDOW {
         // The reader will find an error too.
-        if rustix::io::ioctl_fionread(connection.lock().half.as_ref()) != Ok(0) {
+        if crate::sys::has_input(connection.lock().half.as_ref()) {
             return connection.lock().backoff.hit();
         }
         // The peer may be waiting for this very core.

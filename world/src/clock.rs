@@ -5,7 +5,7 @@ use std::time::Duration;
 use millet_core::{BootTime, clock::Clock, world::Entropy};
 use parking_lot::Mutex;
 
-use super::os;
+use super::{os, sys};
 
 /// The clocks of this machine.
 #[derive(Clone, Copy, Default, Debug)]
@@ -47,7 +47,7 @@ impl Entropy for OsEntropy {
         let mut pool = self.pool.lock();
         let Pool { used, bytes } = &mut *pool;
         if *used + 8 > POOL {
-            fill(bytes);
+            sys::fill_random(bytes);
             *used = 0;
         }
         let mut out = [0; 8];
@@ -55,17 +55,6 @@ impl Entropy for OsEntropy {
         bytes[*used..*used + 8].fill(0);
         *used += 8;
         u64::from_le_bytes(out)
-    }
-}
-
-fn fill(bytes: &mut [u8; POOL]) {
-    let mut done = 0;
-    while done < POOL {
-        match rustix::rand::getrandom(&mut bytes[done..], rustix::rand::GetRandomFlags::empty()) {
-            Ok(n) => done += n,
-            Err(rustix::io::Errno::INTR) => {}
-            Err(e) => panic!("the kernel gives no random bytes: {e}"),
-        }
     }
 }
 

@@ -3,7 +3,6 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Read, Write},
-    os::unix::fs::{FileExt, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -12,13 +11,10 @@ use millet_core::{
     world::{Disk, DiskFile},
 };
 
-use super::os;
+use super::{os, sys::{self, FileExt as _}};
 
 /// Zeros are written in pieces of this size: 256 KiB reach a disk's full speed.
 const ZEROS: usize = 256 * 1024;
-
-/// Only the owner may access grain data, regardless of the folder's mode.
-const PRIVATE: u32 = 0o600;
 
 /// The machine's file systems.
 #[derive(Clone, Copy, Default, Debug)]
@@ -30,7 +26,8 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>> {
-        let mut file = OpenOptions::new().read(true).write(true).create_new(true).mode(PRIVATE).open(path)?;
+        // Only the owner may access grain data, regardless of the folder's mode.
+        let mut file = sys::create_private(path)?;
         if bytes > 0 {
             os::allocate(&file, bytes)?;
             // Space that was only reserved must be entered in the journal when it is first written, which
@@ -59,6 +56,7 @@ impl Disk for RealDisk {
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if entry.file_type()?.is_file()
+                && !sys::is_removed(&entry.path())
                 && let Ok(name) = entry.file_name().into_string()
             {
                 names.push(name);
@@ -69,11 +67,11 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        sys::rename(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        sys::remove_file(path)
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
@@ -91,11 +89,11 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        File::open(dir)?.sync_all()
+        sys::sync_dir(dir)
     }
 
     fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
-        os::sync_file_system(&File::open(dir)?)
+        sys::sync_below(dir, sys::sync_dir)
     }
 
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
@@ -160,7 +158,7 @@ impl DiskFile for RealFile {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 

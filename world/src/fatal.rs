@@ -23,7 +23,7 @@ impl Drop for Abort {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::{os::unix::process::ExitStatusExt, process::Command};
 

@@ -14,6 +14,9 @@ use rustix::{
     net::{SendFlags, send},
 };
 
+/// The socket to a launcher.
+pub type Socket = OwnedFd;
+
 /// Names the inherited socket to the child: `descriptor:inode`.
 pub const VARIABLE: &str = "MILLET_LAUNCHER";
 

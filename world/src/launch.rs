@@ -2,6 +2,8 @@
 //! decisions, and `inherited` is the child's side. Linux only: other kernels do not report a message's sender.
 
 use std::{
+    future::poll_fn,
+    task::Poll,
     io::{self, IoSliceMut},
     mem::MaybeUninit,
     os::fd::{AsRawFd, OwnedFd},
@@ -17,7 +19,7 @@ use rustix::{
     process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, wait, waitid},
 };
 
-use tokio::{io::Interest, net::UnixDatagram};
+use tokio::{io::Interest, net::UnixDatagram, signal::unix::{self, SignalKind}};
 
 use super::inherited::{MESSAGE_BYTES, VARIABLE};
 
@@ -86,6 +88,49 @@ fn receive(socket: &UnixDatagram) -> io::Result<Received> {
     };
     bytes.truncate(if got.flags.contains(ReturnFlags::TRUNC) { 0 } else { got.bytes });
     Ok(Received::Message { from, bytes })
+}
+
+/// What a launcher is woken by.
+#[doc(hidden)]
+pub enum Happened {
+    /// To be passed on.
+    Signal(i32),
+    /// SIGCHLD.
+    ChildEnded,
+}
+
+/// The signals that a launcher listens for.
+#[doc(hidden)]
+pub struct Signals(Vec<(SignalKind, unix::Signal)>);
+
+impl Signals {
+    /// Begins to listen.
+    pub fn new() -> io::Result<Self> {
+        let kinds = [
+            SignalKind::child(),
+            SignalKind::terminate(),
+            SignalKind::interrupt(),
+            SignalKind::hangup(),
+            SignalKind::quit(),
+            SignalKind::user_defined1(),
+            SignalKind::user_defined2(),
+            SignalKind::window_change(),
+        ];
+        kinds.into_iter().map(|kind| Ok((kind, unix::signal(kind)?))).collect::<io::Result<_>>().map(Self)
+    }
+
+    /// Waits for the next one. Cancel safety: none is lost.
+    pub async fn next(&mut self) -> Happened {
+        let kind = poll_fn(|cx| {
+            let came = self.0.iter_mut().find_map(|(kind, s)| s.poll_recv(cx).is_ready().then_some(*kind));
+            came.map_or(Poll::Pending, Poll::Ready)
+        })
+        .await;
+        match kind {
+            kind if kind == SignalKind::child() => Happened::ChildEnded,
+            kind => Happened::Signal(kind.as_raw_value()),
+        }
+    }
 }
 
 /// How a process ended.

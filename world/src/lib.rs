@@ -15,6 +15,7 @@ pub mod file_status;
 mod heap;
 #[doc(hidden)]
 pub mod in_process;
+#[cfg(unix)]
 pub mod inherited;
 mod isolation;
 #[cfg(target_os = "linux")]
@@ -24,11 +25,16 @@ pub mod net;
 pub mod os;
 mod places;
 pub mod private;
+#[doc(hidden)]
+pub mod process;
 pub mod signals;
 mod sockets;
 mod spare;
 mod stall;
+mod sys;
 mod tasks;
+#[doc(hidden)]
+pub mod terminal;
 mod writes;
 
 use std::{fs::File, io, path::Path, sync::Arc};
@@ -48,6 +54,8 @@ pub use places::{Placed, UnknownName};
 pub use sockets::{Listener, Net, Reading, Stream, Writing};
 #[doc(hidden)]
 pub use spare::Spare;
+#[cfg(windows)]
+pub use sys::inherited;
 pub use tasks::{Marked, OsThreads, Tasks, grain_pool, network_pool};
 
 /// Everything a node needs from outside, in one cheap-to-clone value.

@@ -21,7 +21,7 @@ use bytes::{Buf as _, BytesMut};
 use millet_core::BoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf},
-    net::TcpStream,
+    net::{TcpSocket, TcpStream},
 };
 use tonic::transport::server::Connected;
 
@@ -39,7 +39,7 @@ use super::{
 
 /// Connections that wait to be accepted; the system may allow fewer. When a gateway dies, all its clients reconnect at
 /// once, and a client that finds the backlog full retries only after a second.
-const BACKLOG: i32 = 16_384;
+const BACKLOG: u32 = 16_384;
 
 /// After a failed accept: long enough not to spin, short enough not to be felt.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
@@ -51,9 +51,15 @@ pub struct OsNet;
 impl Net for OsNet {
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let listener = tokio::net::TcpListener::bind(addr).await?;
-            socket2::SockRef::from(&listener).listen(BACKLOG)?;
-            Ok(Box::new(listener) as Box<dyn Listener>)
+            let mut last = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
+            for place in tokio::net::lookup_host(addr).await? {
+                // Windows takes the backlog only from the first `listen`.
+                match bound(place).and_then(|socket| socket.listen(BACKLOG)) {
+                    Ok(listener) => return Ok(Box::new(listener) as Box<dyn Listener>),
+                    Err(e) => last = e,
+                }
+            }
+            Err(last)
         })
     }
     fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
@@ -79,6 +85,23 @@ impl Net for OsNet {
             }
         })
     }
+}
+
+fn bound(place: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if place.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // On Windows a restart does not need it, and it would take a port that is in use.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(place)?;
+    Ok(socket)
+}
+
+/// Finds different free loopback addresses for nodes. On Linux the sockets, which never listen, keep the kernel from
+/// giving a port away while its node is down. Other systems would refuse the node too, so they get no sockets.
+#[doc(hidden)]
+pub fn reserve_ports(count: usize) -> io::Result<(Vec<TcpSocket>, Vec<String>)> {
+    let sockets = (0..count).map(|_| bound(([127, 0, 0, 1], 0).into())).collect::<io::Result<Vec<_>>>()?;
+    let addresses = sockets.iter().map(|socket| Ok(socket.local_addr()?.to_string())).collect::<io::Result<_>>()?;
+    Ok((if cfg!(target_os = "linux") { sockets } else { Vec::new() }, addresses))
 }
 
 impl Listener for tokio::net::TcpListener {

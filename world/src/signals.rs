@@ -1,8 +1,12 @@
-//! Listens for SIGTERM and SIGINT, the requests to end a process.
+//! Listens for SIGTERM and SIGINT, the requests to end a process. On Windows, Ctrl-C counts as SIGINT. Ctrl-Break, a
+//! closed console and a shutdown count as SIGTERM.
 
 use std::{fmt, io};
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use super::sys;
+
+/// Its number on every Unix.
+const SIGTERM: i32 = 15;
 
 /// A request to end this process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,8 +38,8 @@ impl fmt::Display for Ending {
 
 /// Receives SIGTERM and SIGINT. Once it is created, these signals no longer end the process by themselves.
 pub struct Endings {
-    terminate: Signal,
-    interrupt: Signal,
+    terminate: sys::Terminations,
+    interrupt: sys::Interrupts,
 }
 
 impl Endings {
@@ -44,7 +48,8 @@ impl Endings {
     /// # Errors
     /// A signal handler cannot be installed.
     pub fn new() -> io::Result<Self> {
-        Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
+        let (terminate, interrupt) = sys::endings()?;
+        Ok(Self { terminate, interrupt })
     }
 
     /// Waits for the next request to end.
@@ -59,7 +64,7 @@ impl Endings {
 
     /// Listens only if this is PID 1 (in a container) and has no handler yet: the kernel would discard the signals.
     pub fn of_first_process() -> Option<Self> {
-        if std::process::id() != 1 || has_handler(SignalKind::terminate()) {
+        if std::process::id() != 1 || has_handler(SIGTERM) {
             return None;
         }
         Self::new().inspect_err(|e| tracing::warn!(error = %e, "signals do not end this process")).ok()
@@ -67,23 +72,25 @@ impl Endings {
 }
 
 /// Whether this process has a handler for a signal, as far as the system says so.
-fn has_handler(kind: SignalKind) -> bool {
+fn has_handler(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
     let mask = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-    mask >> (kind.as_raw_value() - 1) & 1 == 1
+    mask >> (signal - 1) & 1 == 1
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use tokio::signal::unix::{SignalKind, signal};
+
     use super::*;
 
     #[tokio::test]
     async fn a_handler_is_seen() {
         let kind = SignalKind::user_defined2();
-        assert!(!has_handler(kind));
+        assert!(!has_handler(kind.as_raw_value()));
         let _heard = signal(kind).expect("a handler");
-        assert!(has_handler(kind));
+        assert!(has_handler(kind.as_raw_value()));
         assert!(Endings::of_first_process().is_none(), "a test is not the first process");
     }
 }

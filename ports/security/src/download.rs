@@ -44,9 +44,15 @@ impl Download {
         if url.scheme_str() == Some("http") {
             return Ok(Self { url, net, tls: None });
         }
-        let system =
-            || SYSTEM.into_iter().find(|path| millet_world::exists(Path::new(path))).unwrap_or(SYSTEM[0]);
-        let path = if ca_file.is_empty() { system() } else { ca_file }.to_owned();
+        let system = || {
+            let found = SYSTEM.into_iter().find(|path| millet_world::exists(Path::new(path)));
+            found.ok_or_else(|| SecurityError::File {
+                key: "client_jwt_keys_ca_file",
+                path: SYSTEM[0].into(),
+                why: "is missing, and Millet does not read Windows' certificate store; name a file of authorities".into(),
+            })
+        };
+        let path = if ca_file.is_empty() { system()? } else { ca_file }.to_owned();
         let time = Arc::new(WallClock(world.clock.clone()));
         let make = move |parts: &[Part]| trusting(&parts[0], time.clone());
         let (_, config) = Watched::open(&*world.disk, &[("client_jwt_keys_ca_file", &path)], make)?;

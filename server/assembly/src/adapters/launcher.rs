@@ -2,7 +2,7 @@
 //! the process is proven dead (R18). Nothing here decides or waits: without a launcher, or with one that is
 //! gone, the node goes on and its session lives by its keepalives.
 
-use std::{os::fd::OwnedFd, sync::Arc};
+use std::sync::Arc;
 
 use millet_config::SecuritySettings;
 use millet_core::{SessionId, SessionLease};
@@ -11,7 +11,7 @@ use millet_world::inherited;
 use crate::launcher::{Papers, Registration, Said};
 
 /// The socket to the launcher that started this process.
-pub struct Launcher(OwnedFd);
+pub struct Launcher(inherited::Socket);
 
 impl Launcher {
     /// The launcher of this process, if it has one. The first node of a process gets it.

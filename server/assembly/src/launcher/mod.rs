@@ -6,7 +6,10 @@
 //! - `message`: what the child says. Its side is `adapters/launcher`.
 //! - `closing`: asks the metadata members.
 //! - `process`: the process work. The system's calls are in `world/launch`; Linux only.
+//! - `absent`: the refusal on other systems.
 
+#[cfg(all(not(target_os = "linux"), feature = "cluster"))]
+mod absent;
 #[cfg(all(target_os = "linux", feature = "cluster"))]
 mod closing;
 mod message;
@@ -15,6 +18,8 @@ mod process;
 #[cfg(all(target_os = "linux", feature = "cluster"))]
 mod watch;
 
+#[cfg(all(not(target_os = "linux"), feature = "cluster"))]
+pub use absent::{LaunchError, run};
 pub use message::{Papers, Registration, Said};
 #[cfg(all(target_os = "linux", feature = "cluster"))]
 pub use process::{LaunchError, run};

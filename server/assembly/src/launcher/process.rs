@@ -2,22 +2,18 @@
 
 use std::{
     ffi::OsString,
-    future::{pending, poll_fn},
+    future::pending,
     io,
-    os::unix::process::CommandExt,
     pin::Pin,
     process::Command,
-    task::Poll,
 };
 
 use millet_world::{
     launch,
-    launch::{Received, Socket},
+    launch::{Happened, Received, Signals, Socket},
+    process::own_group,
 };
-use tokio::{
-    signal::unix::{Signal, SignalKind, signal},
-    time::Sleep,
-};
+use tokio::time::Sleep;
 
 use super::{
     closing,
@@ -83,7 +79,7 @@ async fn supervise(command: &[OsString]) -> Result<u8, LaunchError> {
     // Before the child starts, so that its exit cannot be missed.
     let mut signals = Signals::new().map_err(system("listening for signals"))?;
     let (socket, theirs) = launch::pair().map_err(system("making a socket"))?;
-    let child = launch::spawn(Command::new(name).args(args).process_group(0), theirs)
+    let child = launch::spawn(own_group(Command::new(name).args(args)), theirs)
         .map_err(|source| LaunchError::Command { command: name.clone(), source })?;
     let child = i32::try_from(child.id()).unwrap_or(i32::MAX);
     launch::give_terminal(child);
@@ -207,44 +203,6 @@ impl Launcher {
                 tracing::error!(error = %e, "the child's socket failed: its sessions will expire by themselves");
                 None
             }
-        }
-    }
-}
-
-/// What a launcher is woken by.
-enum Happened {
-    /// To be passed on.
-    Signal(i32),
-    ChildEnded,
-}
-
-/// The signals that a launcher listens for.
-struct Signals(Vec<(SignalKind, Signal)>);
-
-impl Signals {
-    fn new() -> io::Result<Self> {
-        let kinds = [
-            SignalKind::child(),
-            SignalKind::terminate(),
-            SignalKind::interrupt(),
-            SignalKind::hangup(),
-            SignalKind::quit(),
-            SignalKind::user_defined1(),
-            SignalKind::user_defined2(),
-            SignalKind::window_change(),
-        ];
-        kinds.into_iter().map(|kind| Ok((kind, signal(kind)?))).collect::<io::Result<_>>().map(Self)
-    }
-
-    async fn next(&mut self) -> Happened {
-        let kind = poll_fn(|cx| {
-            let came = self.0.iter_mut().find_map(|(kind, s)| s.poll_recv(cx).is_ready().then_some(*kind));
-            came.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await;
-        match kind {
-            kind if kind == SignalKind::child() => Happened::ChildEnded,
-            kind => Happened::Signal(kind.as_raw_value()),
         }
     }
 }

@@ -75,7 +75,7 @@ fn config(settings: &Settings, disk: &dyn Disk) -> Result<ClientConfig, String> 
         None if settings.ssl_mode < SslMode::VerifyCa => None,
         None => {
             let found = SYSTEM_ROOTS.iter().find_map(|path| certificates(disk, Path::new(path)).ok());
-            Some(found.ok_or("this system has no list of authorities")?)
+            Some(found.ok_or("this system has no file of authorities; set node.state_store_ca_file")?)
         }
     };
     let roots = authorities.map(|authorities| {
