@@ -2,14 +2,14 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, OpenOptions},
+    fs,
     io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::PathBuf,
 };
 
 use clap::Subcommand;
 use millet_core::{limits, text};
+use millet_world::{os, private};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -70,7 +70,7 @@ pub struct Context {
 
 fn path() -> Option<PathBuf> {
     let folder = |name| std::env::var_os(name).filter(|v| !v.is_empty()).map(PathBuf::from);
-    let config = folder("XDG_CONFIG_HOME").or_else(|| folder("HOME").map(|home| home.join(".config")));
+    let config = folder("XDG_CONFIG_HOME").or_else(|| os::home_dir().map(|home| home.join(".config")));
     Some(config?.join("millet").join("config.toml"))
 }
 
@@ -129,7 +129,7 @@ impl File {
                 fs::create_dir_all(folder)?;
             }
             let _ = fs::remove_file(&part);
-            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
+            let mut file = private::create(&part)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             fs::rename(&part, &path)

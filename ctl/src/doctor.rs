@@ -149,10 +149,10 @@ fn clock(monotonic: Duration, from: SystemTime, to: SystemTime) -> Row {
 }
 
 fn files() -> Row {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    let (soft, hard) = millet_world::os::file_limits();
     let shown = |n: Option<u64>| n.map_or_else(|| "unlimited".into(), |n| n.to_string());
-    let is_good = limit.current.is_none_or(|n| n >= FILES_LEAST);
-    let most = format!("{} (at most {})", shown(limit.current), shown(limit.maximum));
+    let is_good = soft.is_none_or(|n| n >= FILES_LEAST);
+    let most = format!("{} (at most {})", shown(soft), shown(hard));
     let detail =
         if is_good { most } else { format!("{most}: raise it to {FILES_LEAST}, ulimit -n {FILES_LEAST}") };
     row("open files", is_good, detail)

@@ -54,7 +54,6 @@ use std::{
 };
 
 use clap::{CommandFactory as _, Parser as _, error::ErrorKind as Wrong};
-use tokio::signal::unix::{SignalKind, signal};
 
 use cli::Cli;
 use exit::{Exit, Trouble};
@@ -63,6 +62,9 @@ use output::{Done, Form, Output};
 use session::Session;
 
 fn main() -> ExitCode {
+    if let Err(e) = millet_world::terminal::enable_escape_codes() {
+        output::tell(&format!("this console prints escape codes as text ({e}); use Windows Terminal"));
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(e) if is_help(e.kind()) && e.exit_code() == 0 => e.exit(),
@@ -95,15 +97,9 @@ fn main() -> ExitCode {
 
 /// Until somebody asks this process to end. SIGTERM does so by itself, but for the first process of a container.
 async fn interrupted() {
-    let terminated = async {
-        match signal(SignalKind::terminate()) {
-            Ok(mut signal) => signal.recv().await,
-            Err(_) => std::future::pending().await,
-        }
-    };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminated, if std::process::id() == 1 => {}
+    match millet_world::signals::Endings::of_first_process() {
+        Some(mut endings) => _ = endings.next().await,
+        None => _ = tokio::signal::ctrl_c().await,
     }
 }
 

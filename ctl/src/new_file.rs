@@ -5,9 +5,11 @@ use std::{
     fs::{self, File},
     hash::BuildHasher as _,
     io,
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
+
+use millet_core::world::Disk as _;
+use millet_world::{RealDisk, private};
 
 use crate::exit::{Exit, Trouble};
 
@@ -26,7 +28,7 @@ impl NewFile {
         let mut path = file.as_os_str().to_owned();
         path.push(format!(".{fresh:016x}.part"));
         let path = PathBuf::from(path);
-        let out = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        let out = private::create(&path)?;
         Ok((Self(path), out))
     }
 
@@ -38,9 +40,9 @@ impl NewFile {
 
     /// Gives it its name. Unlike a rename, a link fails if something has come there meanwhile.
     pub fn place(self, file: &Path) -> io::Result<()> {
-        fs::hard_link(&self.0, file)?;
+        private::link(&self.0, file)?;
         drop(self);
-        File::open(file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+        RealDisk.sync_dir(file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))
     }
 
     pub fn trouble(file: &Path, error: &io::Error) -> Trouble {
@@ -55,7 +57,7 @@ impl Drop for NewFile {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::{
         io::Write as _,

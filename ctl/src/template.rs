@@ -100,7 +100,7 @@ fn source(new: &New, folder: &str) -> Result<String, Trouble> {
         return Ok(format!("git = {git}"));
     }
     let root = new.millet_path.clone().unwrap_or_default();
-    let root = fs::canonicalize(&root)
+    let root = millet_world::os::canonicalize(&root)
         .ok()
         .filter(|root| root.join("server/Cargo.toml").is_file())
         .ok_or_else(|| {

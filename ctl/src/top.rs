@@ -8,7 +8,7 @@ use std::{
 
 use clap::Args;
 use millet_proto::admin::{GetStatusResponse, GrainOrder, ListGrainsRequest, ListGrainsResponse, Page};
-use rustix::termios::{self, LocalModes, OptionalActions, Termios};
+use millet_world::terminal::{self, SingleKeys};
 use tokio::sync::mpsc;
 
 use crate::{
@@ -125,29 +125,18 @@ fn keys() -> mpsc::Receiver<u8> {
 }
 
 /// The terminal's second screen, without echo; given back when dropped, also by ctrl-c.
-struct Screen(Option<Termios>);
+struct Screen { _keys: Option<SingleKeys> }
 
 impl Screen {
     fn take() -> Result<Self, Trouble> {
-        let stdin = io::stdin();
-        // Where keys come from is no terminal, there are none.
-        let before = termios::tcgetattr(&stdin).ok();
-        if let Some(before) = &before {
-            let mut quiet = before.clone();
-            quiet.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
-            termios::tcsetattr(&stdin, OptionalActions::Now, &quiet).map_err(|e| {
-                Trouble::new(Exit::Failed, format!("the terminal: {e}"), "take --count 1 | cat")
-            })?;
-        }
+        let keys = SingleKeys::begin().map_err(|e| Trouble::new(Exit::Failed, format!("the terminal: {e}"), "take --count 1 | cat"))?;
         print("\x1b[?1049h\x1b[?25l")?;
-        Ok(Self(before))
+        Ok(Self { _keys: keys })
     }
 
     /// As many lines as there is room for, each to its end.
     fn draw(text: &str) -> String {
-        // A terminal that does not know its size says 0.
-        let rows = termios::tcgetwinsize(io::stdout()).ok().map(|size| usize::from(size.ws_row));
-        let rows = rows.filter(|rows| *rows > 1).unwrap_or(ROWS);
+        let rows = terminal::rows().filter(|rows| *rows > 1).unwrap_or(ROWS);
         let lines: String = text.lines().take(rows - 1).map(|line| format!("{line}\x1b[K\n")).collect();
         format!("\x1b[H{lines}\x1b[J")
     }
@@ -156,8 +145,5 @@ impl Screen {
 impl Drop for Screen {
     fn drop(&mut self) {
         let _ = print("\x1b[?25h\x1b[?1049l");
-        if let Some(before) = &self.0 {
-            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, before);
-        }
     }
 }

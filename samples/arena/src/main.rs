@@ -6,9 +6,9 @@ mod web;
 use std::{env, io, process::Stdio, time::Duration};
 
 use anyhow::{Context, Result, bail};
-use rustix::process::{Signal, getpid, kill_process};
+use millet::world::{net, process};
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 use tokio::{process::Command, sync::watch, task::JoinSet, time};
 
 const NODES: usize = 3;
@@ -24,10 +24,10 @@ fn main() -> Result<()> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => cluster(),
         // The launcher reports its node's death at once, so the others need not wait for a timeout.
-        ["launch", n] => {
+        ["launch", n] if process::HAS_LAUNCHER => {
             Ok(millet::launcher::run(&[env::current_exe()?.into(), "node".into(), n.into()]).map(drop)?)
         }
-        ["node", n] => node(n.parse()?),
+        ["launch" | "node", n] => node(n.parse()?),
         _ => bail!("arena takes no arguments"),
     }
 }
@@ -35,7 +35,7 @@ fn main() -> Result<()> {
 /// A node gets `kill -9` when its input closes: by the page's button, or because its parent is gone.
 #[tokio::main]
 async fn node(n: u8) -> Result<()> {
-    std::thread::spawn(|| (io::stdin().lines().count(), kill_process(getpid(), Signal::KILL)));
+    std::thread::spawn(|| (io::stdin().lines().count(), process::kill_self()));
     let node = millet::Node::builder().config(millet::config::Config::from_env()?).init(n == 0);
     let node = arena::describe(node, n).start().await?;
     println!("{}", std::process::id());
@@ -46,13 +46,13 @@ async fn node(n: u8) -> Result<()> {
 async fn cluster() -> Result<()> {
     let (dir, listener) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
     let origin = format!("http://{}", listener.local_addr()?);
-    let (_held, addresses): (Vec<_>, Vec<_>) =
-        (0..3 * NODES).map(|_| reserve_port()).collect::<Result<_>>()?;
+    let (_held, addresses) = net::reserve_ports(3 * NODES)?;
     let [peers, gateways, admins] = [0, 1, 2].map(|n| &addresses[n * NODES..][..NODES]);
     let (pids, mut tasks) = (Pids::default(), JoinSet::new());
     for n in 0..NODES {
         let mut node = Command::new(env::current_exe()?);
-        node.args(["launch", &n.to_string()]).process_group(0).kill_on_drop(true);
+        node.args(["launch", &n.to_string()]).kill_on_drop(true);
+        process::own_group(node.as_std_mut());
         node.env("MILLET_NODE_DATA_DIR", dir.path().join(n.to_string())).envs([
             ("MILLET_NODE_ROLES", "meta,worker,gateway"),
             ("MILLET_NODE_MEMBERS", &peers.join(",")),
@@ -71,15 +71,6 @@ async fn cluster() -> Result<()> {
     };
     tasks.shutdown().await;
     outcome
-}
-
-/// The socket never listens. It keeps the kernel from giving the port away while its node is down.
-fn reserve_port() -> Result<(TcpSocket, String)> {
-    let socket = TcpSocket::new_v4()?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(([127, 0, 0, 1], 0).into())?;
-    let address = socket.local_addr()?.to_string();
-    Ok((socket, address))
 }
 
 async fn supervise(mut node: Command, n: usize, pids: Pids) -> Result<()> {

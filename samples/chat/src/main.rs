@@ -5,7 +5,7 @@ mod grains;
 use std::{env, io, process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::{Result, bail, ensure};
-use rustix::process::{Signal, getpid, kill_process};
+use millet::world::{net, process};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::{process::Command, sync::Notify, task::JoinSet, time};
@@ -17,10 +17,10 @@ fn main() -> Result<()> {
         [] => cluster(1),
         ["--nodes", count @ ("1" | "3" | "5")] => cluster(count.parse()?),
         // The launcher reports its node's death at once, so the others need not wait for a timeout.
-        ["launch", n] => {
+        ["launch", n] if process::HAS_LAUNCHER => {
             Ok(millet::launcher::run(&[env::current_exe()?.into(), "node".into(), n.into()]).map(drop)?)
         }
-        ["node", n] => node(n == "0"),
+        ["launch" | "node", n] => node(n == "0"),
         _ => bail!("usage: chat [--nodes 1|3|5]"),
     }
 }
@@ -28,7 +28,7 @@ fn main() -> Result<()> {
 /// A node gets `kill -9` when its input closes: by the page's button, or because its parent is gone.
 #[tokio::main]
 async fn node(is_first: bool) -> Result<()> {
-    std::thread::spawn(|| (io::stdin().lines().count(), kill_process(getpid(), Signal::KILL)));
+    std::thread::spawn(|| (io::stdin().lines().count(), process::kill_self()));
     let node = millet::Node::builder().config(millet::config::Config::from_env()?).init(is_first);
     node.grain::<grains::Door>().grain::<grains::Channel>().run().await?;
     Ok(())
@@ -38,15 +38,14 @@ async fn node(is_first: bool) -> Result<()> {
 async fn cluster(count: usize) -> Result<()> {
     let (dir, web) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
     let origin = format!("http://{}", web.local_addr()?);
-    let free: io::Result<Vec<_>> =
-        (0..2 * count).map(|_| std::net::TcpListener::bind("127.0.0.1:0")).collect();
-    let free: Vec<_> = free?.into_iter().flat_map(|port| port.local_addr()).map(|a| a.to_string()).collect();
+    let (_held, free) = net::reserve_ports(2 * count)?;
     let (peers, gateways) = free.split_at(count);
     let kills: Arc<[Notify]> = (0..count).map(|_| Notify::new()).collect();
     let mut nodes = JoinSet::new();
     for n in 0..count {
         let mut node = Command::new(env::current_exe()?);
-        node.args(["launch", &n.to_string()]).stdin(Stdio::piped()).process_group(0).kill_on_drop(true);
+        node.args(["launch", &n.to_string()]).stdin(Stdio::piped()).kill_on_drop(true);
+        process::own_group(node.as_std_mut());
         node.env("MILLET_NODE_DATA_DIR", dir.path().join(n.to_string())).envs([
             ("MILLET_NODE_ROLES", "meta,worker,gateway"),
             ("MILLET_NODE_MEMBERS", &peers.join(",")),

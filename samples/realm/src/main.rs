@@ -16,7 +16,6 @@ mod rank;
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{Parser, Subcommand};
-use rustix::time::{ClockId, clock_gettime};
 
 /// The realm.
 #[derive(Parser)]
@@ -96,6 +95,5 @@ fn launch(command: &[OsString]) -> i32 {
 
 /// The machine's boot clock: the same for every process of the demo.
 fn boot_ns() -> u64 {
-    let t = clock_gettime(ClockId::Boottime);
-    u64::try_from(t.tv_sec).unwrap_or(0) * 1_000_000_000 + u64::try_from(t.tv_nsec).unwrap_or(0)
+    millet::world::os::boottime_ns()
 }

@@ -4,7 +4,6 @@
 use std::{
     collections::HashSet,
     net::TcpListener,
-    os::fd::OwnedFd,
     path::{Path, PathBuf},
     process::Stdio,
     sync::Arc,
@@ -12,9 +11,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use millet::config::DatabaseUrl;
+use millet::{config::DatabaseUrl, world::process::{self, Handle}};
 use parking_lot::Mutex;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::{Child, Command},
@@ -40,7 +38,7 @@ pub struct Heard {
     pub ready: Vec<bool>,
     pub activations: Vec<u64>,
     /// The node processes, which are not our children where they have launchers.
-    processes: Vec<Option<OwnedFd>>,
+    processes: Vec<Option<Handle>>,
     pids: Vec<u32>,
     pub fenced: Vec<u64>,
     pub leases: u64,
@@ -55,6 +53,10 @@ impl Heard {
     /// What is heard of nodes that somebody else runs: they count as ready.
     pub fn of_strangers(count: usize) -> Self {
         Self { ready: vec![true; count], ..Self::default() }
+    }
+
+    fn process(&self, i: usize) -> Result<&Handle> {
+        self.processes[i].as_ref().context("the node has said its process")
     }
 }
 
@@ -110,6 +112,7 @@ impl Cluster {
     }
 
     fn plan(dir: &Path, count: usize, program: PathBuf, launcher: bool) -> Result<Self> {
+        ensure!(process::HAS_LAUNCHER || !launcher, "only Linux has a launcher; leave --launcher out");
         let ports = free_ports(4 * count)?;
         let at = |p: &u16| format!("127.0.0.1:{p}");
         let mut cluster = Self {
@@ -155,13 +158,13 @@ impl Cluster {
             command.args(["run", "--"]).arg(exe);
         }
         self.configure(i, command.arg("node"));
+        process::allow_terminate(command.as_std_mut());
         let mut child = command
             .args(&self.flags[i])
             .args((i == 0).then_some("--init"))
             .args(self.authority.iter().flat_map(|dir| ["--dev-ca".as_ref(), dir.as_os_str()]))
             .args(self.store.is_some().then_some("--store-from-env"))
             .envs(self.store.iter().map(|url| (URL_VARIABLE, url.expose())))
-            .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)
             .kill_on_drop(true)
@@ -230,10 +233,7 @@ impl Cluster {
     /// The resident memory of a node's process.
     pub fn resident_bytes(&self, i: usize) -> Result<u64> {
         let pid = self.heard.lock().pids[i];
-        let sizes =
-            std::fs::read_to_string(format!("/proc/{pid}/statm")).context("reading a node's memory")?;
-        let pages: u64 = sizes.split(' ').nth(1).context("statm has a resident size")?.parse()?;
-        Ok(pages * rustix::param::page_size() as u64)
+        process::resident_bytes(pid).context("reading a node's memory")
     }
 
     /// Waits until the node at this position says it is ready.
@@ -260,7 +260,7 @@ impl Cluster {
     pub(crate) async fn kill(&mut self, i: usize) -> Result<()> {
         let mut child = self.children[i].take().context("the node is running")?;
         if self.launcher {
-            self.signal(i, Signal::KILL)?;
+            self.heard.lock().process(i)?.kill()?;
             self.bereft.push(child);
         } else {
             child.start_kill()?;
@@ -291,19 +291,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// A signal to the node itself, not to its launcher.
-    pub fn signal(&self, i: usize, signal: Signal) -> Result<()> {
-        let heard = self.heard.lock();
-        let process = heard.processes[i].as_ref().context("the node has said its process")?;
-        Ok(pidfd_send_signal(process, signal)?)
+    /// Pauses or resumes the node itself, not its launcher.
+    pub fn set_paused(&self, i: usize, is_paused: bool) -> Result<()> {
+        Ok(self.heard.lock().process(i)?.set_paused(is_paused)?)
     }
 
     /// SIGTERM, to this very process; a launcher passes it on.
     pub fn terminate(&mut self, i: usize) -> Result<()> {
-        let child = self.children[i].as_ref().context("the node is running")?;
-        let pid = child.id().and_then(|p| i32::try_from(p).ok()).and_then(Pid::from_raw);
-        kill_process(pid.context("the node has a pid")?, Signal::TERM)?;
-        Ok(())
+        Ok(process::terminate(self.children[i].as_mut().context("the node is running")?)?)
     }
 
     /// Waits for a node that was told to leave.
@@ -331,7 +326,7 @@ impl Cluster {
     /// Nodes outlive launchers that are killed.
     fn end_processes(&self) {
         for process in self.heard.lock().processes.iter().flatten() {
-            let _ = pidfd_send_signal(process, Signal::KILL);
+            let _ = process.kill();
         }
     }
 
@@ -373,8 +368,7 @@ async fn listen(i: usize, out: tokio::process::ChildStdout, heard: Arc<Mutex<Hea
         match line {
             Line::Started { pid } => {
                 h.pids[i] = pid;
-                let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
-                h.processes[i] = pid.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+                h.processes[i] = Handle::open(pid).ok();
             }
             Line::Ready { session } => {
                 h.sessions[i].insert(session);

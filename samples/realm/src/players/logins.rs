@@ -13,7 +13,6 @@ use std::{
 use anyhow::{Result, anyhow, ensure};
 use millet::{config::Config, edge::limits::CALL_DEADLINE};
 use parking_lot::Mutex;
-use rustix::process::Signal;
 use serde::Serialize;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -136,9 +135,9 @@ async fn pause(round: u64, races: usize, cluster: &Cluster, report: &Mutex<Repor
     };
     let (node, after_ms) = (1 + (round / 10 % 2) as usize, [10, 0, 30, 60, 100][(round / 10 % 5) as usize]);
     tokio::time::sleep(Duration::from_millis(after_ms)).await;
-    cluster.signal(node, Signal::STOP)?;
+    cluster.set_paused(node, true)?;
     tokio::time::sleep(length).await;
-    cluster.signal(node, Signal::CONT)
+    cluster.set_paused(node, false)
 }
 
 /// One race. Returns the session that stays.

@@ -13,8 +13,7 @@ mod views;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
@@ -82,10 +81,10 @@ impl Run {
         flags: Vec<String>,
         acts: impl AsyncFnOnce(&mut Cluster, Network) -> Result<Outcome<R>>,
     ) -> Result<i32> {
+        // These runs pause processes, use launchers, and connect from all over 127.0.0.0/8.
+        ensure!(cfg!(target_os = "linux"), "realm players, idle and logins need Linux; realm demo runs here");
         let network = self.network();
-        let files = getrlimit(Resource::Nofile);
-        setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })
-            .context("raising the file limit")?;
+        millet::world::os::raise_file_limit().context("raising the file limit")?;
         let mut dir =
             tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
         if self.keep {

@@ -5,7 +5,6 @@ use std::{
     hash::{BuildHasher, RandomState},
     io,
     net::{Ipv4Addr, SocketAddr},
-    os::unix::process::CommandExt,
     process::Command,
     sync::{
         Arc,
@@ -15,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use millet::edge::Socket;
+use millet::{edge::Socket, world::process::exec};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream},
     net::{TcpSocket, TcpStream},
@@ -62,7 +61,7 @@ impl Network {
         };
         let tried = inside().arg("true").output().context("cannot run unshare")?;
         anyhow::ensure!(tried.status.success(), "{}", String::from_utf8_lossy(&tried.stderr).trim());
-        Err(inside().arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).arg(flag).exec().into())
+        Err(exec(inside().arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).arg(flag)).into())
     }
 
     /// One word for the report.
