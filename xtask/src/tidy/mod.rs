@@ -13,6 +13,7 @@ mod promises;
 mod seams;
 mod shown;
 mod source;
+mod system_calls;
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
@@ -76,6 +77,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
     let mut found = [
         hygiene::check(&tree),
         seams::check(&tree),
+        system_calls::check(&tree),
         promises::check(&tree),
         shown::check(&tree),
         circles::check(&tree),
