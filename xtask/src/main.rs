@@ -22,6 +22,7 @@ mod paths;
 mod sbom;
 mod sim;
 mod skew;
+mod systems;
 mod tables;
 mod tidy;
 mod torture;
@@ -29,7 +30,7 @@ mod workspace;
 
 use std::{path::PathBuf, process::ExitCode};
 
-const USAGE: [&str; 15] = [
+const USAGE: [&str; 16] = [
     check::USAGE,
     bless::USAGE,
     "       cargo xtask tidy [--save]
@@ -46,6 +47,7 @@ const USAGE: [&str; 15] = [
     kubernetes::USAGE,
     new_project::USAGE,
     skew::USAGE,
+    systems::USAGE,
     first_hour::USAGE,
     logins::USAGE,
     fuzz::USAGE,
@@ -83,6 +85,7 @@ fn main() -> ExitCode {
         ["mutants", options @ ..] => mutants::run(&root(), options),
         ["new-project"] => new_project::run(&root()),
         ["skew", options @ ..] => skew::run(&root(), options),
+        ["systems", steps @ ..] => systems::run(&root(), steps),
         ["conformance", options @ ..] => tables::conformance(&root(), options),
         ["abuse", options @ ..] => tables::abuse(&root(), options),
         ["logins", options @ ..] => logins::run(&root(), options),

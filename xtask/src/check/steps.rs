@@ -185,6 +185,7 @@ const LONG: &[Step] = &[
         "postgres-18",
         r#"MILLET_TEST_POSTGRES_BIN="$PWD/target/clients/postgres18/bin" cargo test --package millet-postgres"#,
     ),
+    step("systems", "cargo xtask systems"),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
     step("whole-chart", "cargo xtask chart --only server"),
     step("kubernetes", "cargo xtask kubernetes --quick"),
