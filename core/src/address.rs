@@ -1,7 +1,10 @@
 //! `host:port`, as people write it: in settings, variables, flags and contexts. Checked where it is read, so that nobody
 //! dials a typing error for ever.
 
-use std::{fmt, net::{IpAddr, Ipv6Addr}};
+use std::{
+    fmt,
+    net::{IpAddr, Ipv6Addr},
+};
 
 /// Whether this host, a name or an address, is the machine itself: nobody can listen on the way there.
 pub fn is_loopback(host: &str) -> bool {

@@ -21,4 +21,3 @@ pub fn without_inline_turns<T>(work: impl FnOnce() -> T) -> T {
     let _restore = Restore(DEPTH.replace(limits::INLINE_DEPTH));
     work()
 }
-

@@ -125,11 +125,14 @@ fn keys() -> mpsc::Receiver<u8> {
 }
 
 /// The terminal's second screen, without echo; given back when dropped, also by ctrl-c.
-struct Screen { _keys: Option<SingleKeys> }
+struct Screen {
+    _keys: Option<SingleKeys>,
+}
 
 impl Screen {
     fn take() -> Result<Self, Trouble> {
-        let keys = SingleKeys::begin().map_err(|e| Trouble::new(Exit::Failed, format!("the terminal: {e}"), "take --count 1 | cat"))?;
+        let keys = SingleKeys::begin()
+            .map_err(|e| Trouble::new(Exit::Failed, format!("the terminal: {e}"), "take --count 1 | cat"))?;
         print("\x1b[?1049h\x1b[?25l")?;
         Ok(Self { _keys: keys })
     }

@@ -32,13 +32,13 @@ pub mod stall;
 #[cfg(feature = "member")]
 mod status;
 
-pub use millet_addresses::{AddressBook, Dial, Process};
-pub use millet_core::timing::Timing;
 #[cfg(feature = "member")]
 pub use member::{
     Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, MemberSummary, PinnedShards,
     StateUsage,
 };
+pub use millet_addresses::{AddressBook, Dial, Process};
+pub use millet_core::timing::Timing;
 pub use millet_store::{
     engine::{self, EngineKind},
     group, history, identity, leader, log, machine, meta_group, state,

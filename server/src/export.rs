@@ -48,7 +48,8 @@ impl Export {
         let named = self.named(&world)?;
         ensure!(self.to.symlink_metadata().is_err(), "{to} exists; name a new file");
         let folder = self.to.parent().unwrap_or(Path::new("."));
-        let scratch = Scratch::new(folder, "millet-export-").with_context(|| format!("cannot write beside {to}"))?;
+        let scratch =
+            Scratch::new(folder, "millet-export-").with_context(|| format!("cannot write beside {to}"))?;
         let backup = match &self.backup {
             Some(file) => read_file(&world, file, &scratch.path().join("state"))?,
             None => {

@@ -11,7 +11,10 @@ use millet_core::{
     world::{Disk, DiskFile},
 };
 
-use super::{os, sys::{self, FileExt as _}};
+use super::{
+    os,
+    sys::{self, FileExt as _},
+};
 
 /// Zeros are written in pieces of this size: 256 KiB reach a disk's full speed.
 const ZEROS: usize = 256 * 1024;

@@ -3,11 +3,11 @@
 
 use std::{
     future::poll_fn,
-    task::Poll,
     io::{self, IoSliceMut},
     mem::MaybeUninit,
     os::fd::{AsRawFd, OwnedFd},
     process::{Child, Command},
+    task::Poll,
 };
 
 use rustix::{
@@ -19,7 +19,11 @@ use rustix::{
     process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, wait, waitid},
 };
 
-use tokio::{io::Interest, net::UnixDatagram, signal::unix::{self, SignalKind}};
+use tokio::{
+    io::Interest,
+    net::UnixDatagram,
+    signal::unix::{self, SignalKind},
+};
 
 use super::inherited::{MESSAGE_BYTES, VARIABLE};
 

@@ -100,7 +100,8 @@ fn bound(place: SocketAddr) -> io::Result<TcpSocket> {
 #[doc(hidden)]
 pub fn reserve_ports(count: usize) -> io::Result<(Vec<TcpSocket>, Vec<String>)> {
     let sockets = (0..count).map(|_| bound(([127, 0, 0, 1], 0).into())).collect::<io::Result<Vec<_>>>()?;
-    let addresses = sockets.iter().map(|socket| Ok(socket.local_addr()?.to_string())).collect::<io::Result<_>>()?;
+    let addresses =
+        sockets.iter().map(|socket| Ok(socket.local_addr()?.to_string())).collect::<io::Result<_>>()?;
     Ok((if cfg!(target_os = "linux") { sockets } else { Vec::new() }, addresses))
 }
 

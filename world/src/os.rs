@@ -1,7 +1,11 @@
 //! The operating system calls that std does not have. Linux is for production, and macOS and Windows are for
 //! development (docs/systems.md). `sys` has the code for each.
 
-use std::{fs::File, io, path::{Path, PathBuf}};
+use std::{
+    fs::File,
+    io,
+    path::{Path, PathBuf},
+};
 
 use super::sys;
 pub use super::sys::Process;

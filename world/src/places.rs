@@ -3,8 +3,8 @@
 use std::{fmt, future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use millet_core::BoxFuture;
 use millet_addresses::AddressBook;
+use millet_core::BoxFuture;
 
 use super::sockets::{Listener, Net, Stream};
 

@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use millet_core::BoxFuture;
 use millet_addresses::AddressBook;
+use millet_core::BoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

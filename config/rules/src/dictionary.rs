@@ -52,4 +52,3 @@ impl TryFrom<Vec<String>> for Dictionary {
         Ok(Self { names, codes, sys_bytes: sys.to_string().len(), sys })
     }
 }
-

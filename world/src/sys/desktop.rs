@@ -1,6 +1,10 @@
 //! What macOS and Windows both do in place of Linux's calls.
 
-use std::{fs::{self, File}, io, path::Path};
+use std::{
+    fs::{self, File},
+    io,
+    path::Path,
+};
 
 pub fn fill_random(bytes: &mut [u8]) {
     getrandom::fill(bytes).expect("the system gives random bytes");
@@ -12,7 +16,8 @@ pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
 }
 
 pub fn sync_file_system(_: &File) -> io::Result<()> {
-    let why = "only Linux syncs a whole file system; use Disk::sync_file_system, which syncs a folder's files";
+    let why =
+        "only Linux syncs a whole file system; use Disk::sync_file_system, which syncs a folder's files";
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
 

@@ -8,7 +8,10 @@ use rustix::{
     time::{ClockId, clock_gettime},
 };
 
-use super::{unix::{nanos, to_pid, wall_ns}, usage::Process};
+use super::{
+    unix::{nanos, to_pid, wall_ns},
+    usage::Process,
+};
 
 #[inline]
 pub fn boottime_ns() -> u64 {
@@ -79,7 +82,8 @@ impl Handle {
 pub fn resident_bytes(pid: u32) -> io::Result<u64> {
     let sizes = std::fs::read_to_string(format!("/proc/{pid}/statm"))?;
     let pages = sizes.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
-    Ok(pages.ok_or_else(|| io::Error::other("statm has no resident size"))? * rustix::param::page_size() as u64)
+    Ok(pages.ok_or_else(|| io::Error::other("statm has no resident size"))?
+        * rustix::param::page_size() as u64)
 }
 
 pub fn process() -> Option<Process> {

@@ -9,7 +9,10 @@ use rustix::{
     time::{ClockId, clock_gettime},
 };
 
-use super::{unix::{cpu_ns, nanos, to_pid}, usage::Process};
+use super::{
+    unix::{cpu_ns, nanos, to_pid},
+    usage::Process,
+};
 
 /// `OPEN_MAX`, which setrlimit(2) advises. The hard limit usually says "unlimited", but the kernel has a limit.
 const MOST_FILES: u64 = 10_240;
@@ -52,7 +55,8 @@ pub fn process() -> Option<Process> {
         file_limit: Some(file_limit() as u64),
         threads: info.ptinfo.pti_threadnum.try_into().ok()?,
         cpu: Duration::from_nanos(cpu_ns()),
-        started: Duration::from_secs(info.pbsd.pbi_start_tvsec) + Duration::from_micros(info.pbsd.pbi_start_tvusec),
+        started: Duration::from_secs(info.pbsd.pbi_start_tvsec)
+            + Duration::from_micros(info.pbsd.pbi_start_tvusec),
     })
 }
 
@@ -65,7 +69,13 @@ fn task_info(pid: u32) -> io::Result<libc::proc_taskallinfo> {
     let mut info = MaybeUninit::<libc::proc_taskallinfo>::zeroed();
     // SAFETY: the buffer has `BYTES` bytes, and holds only integers, which are initialized.
     unsafe {
-        match libc::proc_pidinfo(pid.cast_signed(), libc::PROC_PIDTASKALLINFO, 0, info.as_mut_ptr().cast(), BYTES) {
+        match libc::proc_pidinfo(
+            pid.cast_signed(),
+            libc::PROC_PIDTASKALLINFO,
+            0,
+            info.as_mut_ptr().cast(),
+            BYTES,
+        ) {
             BYTES => Ok(info.assume_init()),
             _ => Err(io::Error::last_os_error()),
         }

@@ -1,12 +1,18 @@
 //! The calls that Linux and macOS share.
 
-pub use std::{fs::{canonicalize, remove_file, rename}, os::unix::fs::FileExt};
 use std::{
     fs::{DirBuilder, File},
     io,
-    os::unix::{fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _}, process::CommandExt as _},
+    os::unix::{
+        fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
+        process::CommandExt as _,
+    },
     path::Path,
     process::{Command, Stdio},
+};
+pub use std::{
+    fs::{canonicalize, remove_file, rename},
+    os::unix::fs::FileExt,
 };
 
 use rustix::{
@@ -14,7 +20,11 @@ use rustix::{
     termios::{self, LocalModes, OptionalActions, Termios},
     time::{ClockId, Timespec, clock_gettime},
 };
-use tokio::{net::TcpStream, process::Child, signal::unix::{self as signals, SignalKind}};
+use tokio::{
+    net::TcpStream,
+    process::Child,
+    signal::unix::{self as signals, SignalKind},
+};
 
 #[inline]
 pub fn wall_ns() -> u64 {

@@ -18,4 +18,3 @@ pub struct Process {
     /// When it started, since 1970.
     pub started: Duration,
 }
-

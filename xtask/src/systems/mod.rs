@@ -1,7 +1,14 @@
 //! `cargo xtask systems`: what Linux can show of Windows and macOS (docs/systems.md). Compilers, Wine's files and the
 //! builds are in `target/systems`.
 
-use std::{env, ffi::{OsStr, OsString}, fs, path::{Path, PathBuf}, process::Command, time::Duration};
+use std::{
+    env,
+    ffi::{OsStr, OsString},
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use millet_process::{Process, piped, said, succeeds};
@@ -13,12 +20,20 @@ use crate::cargo;
 pub const USAGE: &str = "       cargo xtask systems [install] [macos] [windows] [project] [demo]";
 
 type Step = fn(&Tools) -> Result<()>;
-const STEPS: [(&str, Step); 4] = [("macos", macos), ("windows", windows), ("project", project), ("demo", demo)];
+const STEPS: [(&str, Step); 4] =
+    [("macos", macos), ("windows", windows), ("project", project), ("demo", demo)];
 
 const MACOS: [&str; 1] = ["--target=aarch64-apple-darwin"];
 const WINDOWS: [&str; 2] = ["--target=x86_64-pc-windows-gnu", "-Zbuild-std=std,panic_unwind"];
 /// The programs that developers run.
-const PROGRAMS: [&str; 6] = ["--package=millet-ctl", "--package=realm", "--package=arena", "--package=chat", "--package=millet", "--features=millet/bin"];
+const PROGRAMS: [&str; 6] = [
+    "--package=millet-ctl",
+    "--package=realm",
+    "--package=arena",
+    "--package=chat",
+    "--package=millet",
+    "--features=millet/bin",
+];
 /// Where Debian installs it.
 const WINE: &str = "/usr/lib/wine/wine64";
 /// A program that runs longer under Wine hangs.
@@ -27,7 +42,10 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// Installs what is missing, and runs the named steps, or all. True if each has passed.
 pub fn run(root: &Path, names: &[&str]) -> Result<bool> {
     for name in names {
-        ensure!(*name == "install" || STEPS.iter().any(|(known, _)| known == name), "no step {name:?}:\n{USAGE}");
+        ensure!(
+            *name == "install" || STEPS.iter().any(|(known, _)| known == name),
+            "no step {name:?}:\n{USAGE}"
+        );
     }
     let tools = Tools::install(root)?;
     let mut has_passed = true;
@@ -53,7 +71,9 @@ fn windows(tools: &Tools) -> Result<()> {
 
 fn check(tools: &Tools, cargo: &str, target: &[&str]) -> Result<()> {
     let passes = |folder: &Path, what: &[&str]| {
-        succeeds(tools.command(cargo, folder).args(["check", "--quiet", "--keep-going"]).args(target).args(what))
+        succeeds(
+            tools.command(cargo, folder).args(["check", "--quiet", "--keep-going"]).args(target).args(what),
+        )
     };
     ensure!(passes(&tools.root, &PROGRAMS)?, "the programs do not compile");
     ensure!(passes(&tools.new_project()?, &["--all-targets"])?, "a new project does not compile");
@@ -66,7 +86,9 @@ fn project(tools: &Tools) -> Result<()> {
     let build = ["test", "--quiet", "--no-run", "--message-format=json-render-diagnostics"];
     let built = said(tools.command("cargo", &folder).args(build).args(WINDOWS))?;
     let mut passed = 0;
-    for (_, tests) in cargo::executables(&built).filter(|(_, file)| file.parent().is_some_and(|dir| dir.ends_with("deps"))) {
+    for (_, tests) in
+        cargo::executables(&built).filter(|(_, file)| file.parent().is_some_and(|dir| dir.ends_with("deps")))
+    {
         passed += tools.wine(&tests, &[], &folder)?.matches(" ... ok").count();
     }
     ensure!(passed > 0, "no test has run");
@@ -78,7 +100,8 @@ fn demo(tools: &Tools) -> Result<()> {
     let realm = cargo::executable(&mut tools.command("cargo", &tools.root), "realm", &WINDOWS)?;
     let args = ["demo", "--players=50", "--seconds=20", "--kill-after=4", "--json"];
     let printed = tools.wine(&realm, &args, &tools.dir)?;
-    let report: Value = serde_json::from_str(printed.lines().rfind(|line| line.starts_with('{')).context("no report")?)?;
+    let report: Value =
+        serde_json::from_str(printed.lines().rfind(|line| line.starts_with('{')).context("no report")?)?;
     ensure!(report["acknowledged"].as_u64() > Some(0), "no write was acknowledged");
     ensure!(report["lease_expiry_ms"].is_u64(), "no node's session has ended");
     ensure!(report["lost"] == 0 && report["doubled"] == 0, "writes were lost or doubled");
@@ -101,7 +124,9 @@ impl Tools {
             "`.ci/install systems` has failed; it needs Debian, root, Python and micromamba"
         );
         let inherited = env::var_os("PATH").unwrap_or_default();
-        let path = env::join_paths([dir.join("rust/bin"), dir.join("zig/bin")].into_iter().chain(env::split_paths(&inherited)))?;
+        let path = env::join_paths(
+            [dir.join("rust/bin"), dir.join("zig/bin")].into_iter().chain(env::split_paths(&inherited)),
+        )?;
         Ok(Self { root: root.to_owned(), dir, path })
     }
 
@@ -135,14 +160,17 @@ impl Tools {
         let milletctl = cargo::executable(&mut cargo::command(&self.root), "milletctl", &crate::AS_TESTS)?;
         let folder = self.dir.join("my-grains");
         let _from_before = fs::remove_dir_all(&folder);
-        said(Command::new(milletctl).args(["new", "hello"]).arg(&folder).arg("--millet-path").arg(&self.root))?;
+        said(
+            Command::new(milletctl).args(["new", "hello"]).arg(&folder).arg("--millet-path").arg(&self.root),
+        )?;
         fs::copy(self.root.join("Cargo.lock"), folder.join("Cargo.lock")).context("Cargo.lock")?;
         Ok(folder)
     }
 
     /// Runs a Windows program, and prints and returns its output.
     fn wine(&self, program: &Path, args: &[&str], folder: &Path) -> Result<String> {
-        let printed = Process::start(piped(self.command(WINE, folder).arg(program).args(args)))?.finish_within(LIMIT);
+        let printed =
+            Process::start(piped(self.command(WINE, folder).arg(program).args(args)))?.finish_within(LIMIT);
         // Ends the nodes that a failed run has left. It reaches only the processes of our own `WINEPREFIX`.
         let _none_was_left = succeeds(self.command("wineserver", folder).arg("--kill"));
         Ok(printed.inspect(|printed| print!("{printed}"))?)

@@ -13,8 +13,29 @@ const ALLOCATOR: &str = "server/allocator";
 
 /// Crates, modules, types and methods that some system lacks.
 const NAMES: &[&str] = &[
-    "rustix", "libc", "nix", "socket2", "winapi", "windows_sys", "os::unix", "os::linux", "os::macos", "os::darwin", "os::windows", "os::fd",
-    "signal::unix", "signal::windows", "net::unix", "net::windows", "SignalKind", "UnixStream", "UnixListener", "UnixDatagram", "process_group", "pre_exec", "creation_flags",
+    "rustix",
+    "libc",
+    "nix",
+    "socket2",
+    "winapi",
+    "windows_sys",
+    "os::unix",
+    "os::linux",
+    "os::macos",
+    "os::darwin",
+    "os::windows",
+    "os::fd",
+    "signal::unix",
+    "signal::windows",
+    "net::unix",
+    "net::windows",
+    "SignalKind",
+    "UnixStream",
+    "UnixListener",
+    "UnixDatagram",
+    "process_group",
+    "pre_exec",
+    "creation_flags",
 ];
 /// How such modules appear in a nested import.
 const NESTED: [&str; 4] = ["unix::", "linux::", "windows::", "fd::"];
@@ -30,7 +51,12 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         let source = Source::read(path, text, tests.contains(path));
         for (line, code) in source.product_lines() {
             if let Some(what) = system_call(path, code, source.raw[line - 1]) {
-                found.push(source.finding(line, format!("{what}: a system call outside world; add it to world/src/sys")));
+                found.push(
+                    source.finding(
+                        line,
+                        format!("{what}: a system call outside world; add it to world/src/sys"),
+                    ),
+                );
             }
         }
     }

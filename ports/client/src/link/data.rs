@@ -11,7 +11,8 @@ impl Link {
         let (chosen, packet) = if self.is_ours { wire::take_request_id(packet)? } else { (None, packet) };
         let binary = Data::read_binary(packet).filter(|_| self.forms.takes_binary);
         let (is_binary, dictionary) = (binary.is_some(), self.dictionary.clone());
-        let read = || dictionary.as_ref().map_or_else(|| Data::read(packet), |it| wire::read_coded(it, packet));
+        let read =
+            || dictionary.as_ref().map_or_else(|| Data::read(packet), |it| wire::read_coded(it, packet));
         let (id, route, body) = match binary.unwrap_or_else(read)? {
             (Data::Request(id, route), body) => (Some(id), route, body),
             (Data::Notify(route), body) => (None, route, body),

@@ -88,7 +88,9 @@ impl Link {
         }
         let (name, json) = (message.name(), message.as_json());
         match &self.dictionary {
-            Some(dictionary) => wire::put_coded_push(dictionary, &mut self.out, name, &wire::as_object(&json)),
+            Some(dictionary) => {
+                wire::put_coded_push(dictionary, &mut self.out, name, &wire::as_object(&json))
+            }
             None => self.put(Data::Push(name.as_bytes()), &json),
         }
     }

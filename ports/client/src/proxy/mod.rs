@@ -9,4 +9,3 @@ pub use millet_rules::Proxies;
 pub(crate) use millet_rules::{Network, mapped};
 
 pub use self::header::{Header, read_header};
-

@@ -5,25 +5,26 @@ use millet_rules::Dictionary;
 use super::{CODED, Data, Kind, put_packet, take_id};
 use crate::Reason;
 
-    /// As [`Data::read`], also for a call with a code. An unknown code is the empty route, which no method has.
-    pub(crate) fn read_coded<'a>(dictionary: &'a Dictionary, packet: &'a [u8]) -> Result<(Data<'a>, &'a [u8]), Reason> {
-        let Some((&flag @ (0x01 | 0x03), mut rest)) = packet.split_first() else { return Data::read(packet) };
-        let id = (flag == 0x01).then(|| take_id(&mut rest).ok_or(Reason::BadPacket)).transpose()?;
-        let (code, body) = rest.split_first_chunk().ok_or(Reason::BadPacket)?;
-        let name = usize::from(u16::from_be_bytes(*code)).checked_sub(1).and_then(|at| dictionary.names.get(at));
-        let route = name.map_or(&[][..], String::as_bytes);
-        Ok((id.map_or(Data::Notify(route), |id| Data::Request(id, route)), body))
-    }
+/// As [`Data::read`], also for a call with a code. An unknown code is the empty route, which no method has.
+pub(crate) fn read_coded<'a>(
+    dictionary: &'a Dictionary,
+    packet: &'a [u8],
+) -> Result<(Data<'a>, &'a [u8]), Reason> {
+    let Some((&flag @ (0x01 | 0x03), mut rest)) = packet.split_first() else { return Data::read(packet) };
+    let id = (flag == 0x01).then(|| take_id(&mut rest).ok_or(Reason::BadPacket)).transpose()?;
+    let (code, body) = rest.split_first_chunk().ok_or(Reason::BadPacket)?;
+    let name = usize::from(u16::from_be_bytes(*code)).checked_sub(1).and_then(|at| dictionary.names.get(at));
+    let route = name.map_or(&[][..], String::as_bytes);
+    Ok((id.map_or(Data::Notify(route), |id| Data::Request(id, route)), body))
+}
 
-    /// Adds a push, with the event's code if it has one.
-    pub(crate) fn put_coded_push(dictionary: &Dictionary, out: &mut Vec<u8>, name: &str, json: &str) {
-        match dictionary.codes.get(name) {
-            Some(code) => {
-                put_packet(out, Kind::Data, &[&[0x06 | CODED], &code.to_be_bytes(), json.as_bytes()])
-            }
-            None => Data::Push(name.as_bytes()).put(out, json),
-        }
+/// Adds a push, with the event's code if it has one.
+pub(crate) fn put_coded_push(dictionary: &Dictionary, out: &mut Vec<u8>, name: &str, json: &str) {
+    match dictionary.codes.get(name) {
+        Some(code) => put_packet(out, Kind::Data, &[&[0x06 | CODED], &code.to_be_bytes(), json.as_bytes()]),
+        None => Data::Push(name.as_bytes()).put(out, json),
     }
+}
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,10 @@ use bytes::{Buf as _, BytesMut};
 
 pub(crate) use millet_rules::Dictionary;
 
-pub(crate) use self::{dictionary::{put_coded_push, read_coded}, upgrade::Upgrade};
+pub(crate) use self::{
+    dictionary::{put_coded_push, read_coded},
+    upgrade::Upgrade,
+};
 pub use self::{
     framing::Framing,
     text::{as_object, escape, read_text},

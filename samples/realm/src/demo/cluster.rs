@@ -11,7 +11,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use millet::{config::DatabaseUrl, world::process::{self, Handle}};
+use millet::{
+    config::DatabaseUrl,
+    world::process::{self, Handle},
+};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},

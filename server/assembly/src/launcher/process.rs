@@ -1,12 +1,6 @@
 //! Drives `watch`: starts the child, reads its messages, reaps processes and forwards signals.
 
-use std::{
-    ffi::OsString,
-    future::pending,
-    io,
-    pin::Pin,
-    process::Command,
-};
+use std::{ffi::OsString, future::pending, io, pin::Pin, process::Command};
 
 use millet_world::{
     launch,

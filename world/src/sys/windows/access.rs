@@ -13,11 +13,16 @@ use windows_sys::Win32::{
     Foundation::{GENERIC_ALL, GENERIC_READ, GENERIC_WRITE, LocalFree},
     Security::{
         ACCESS_ALLOWED_ACE, ACE_HEADER, ACL,
-        Authorization::{ConvertSidToStringSidW, ConvertStringSecurityDescriptorToSecurityDescriptorW, GetSecurityInfo, SDDL_REVISION_1, SE_FILE_OBJECT},
-        DACL_SECURITY_INFORMATION, GetAce, GetTokenInformation, OWNER_SECURITY_INFORMATION, PSID, SECURITY_ATTRIBUTES, TOKEN_QUERY, TOKEN_USER, TokenUser,
+        Authorization::{
+            ConvertSidToStringSidW, ConvertStringSecurityDescriptorToSecurityDescriptorW, GetSecurityInfo,
+            SDDL_REVISION_1, SE_FILE_OBJECT,
+        },
+        DACL_SECURITY_INFORMATION, GetAce, GetTokenInformation, OWNER_SECURITY_INFORMATION, PSID,
+        SECURITY_ATTRIBUTES, TOKEN_QUERY, TOKEN_USER, TokenUser,
     },
     Storage::FileSystem::{
-        CREATE_NEW, CreateDirectoryW, CreateFileW, FILE_APPEND_DATA, FILE_ATTRIBUTE_NORMAL, FILE_READ_DATA, FILE_SHARE_DELETE, FILE_SHARE_READ, FILE_SHARE_WRITE, FILE_WRITE_DATA, WRITE_DAC, WRITE_OWNER,
+        CREATE_NEW, CreateDirectoryW, CreateFileW, FILE_APPEND_DATA, FILE_ATTRIBUTE_NORMAL, FILE_READ_DATA,
+        FILE_SHARE_DELETE, FILE_SHARE_READ, FILE_SHARE_WRITE, FILE_WRITE_DATA, WRITE_DAC, WRITE_OWNER,
     },
     System::Threading::{GetCurrentProcess, OpenProcessToken},
 };
@@ -39,10 +44,21 @@ const RIGHTS: [(u32, u32); 2] = [
 
 pub fn create_private(path: &Path) -> io::Result<File> {
     let (name, descriptor) = (new_name(path)?, owner_only("")?);
-    let (access, share) = (GENERIC_READ | GENERIC_WRITE, FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE);
+    let (access, share) =
+        (GENERIC_READ | GENERIC_WRITE, FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE);
     let attributes = attributes(&descriptor);
     // SAFETY: the name ends with a zero, the descriptor outlives the call, and the handle is new.
-    let handle = unsafe { owned(CreateFileW(name.as_ptr(), access, share, &attributes, CREATE_NEW, FILE_ATTRIBUTE_NORMAL, null_mut())) };
+    let handle = unsafe {
+        owned(CreateFileW(
+            name.as_ptr(),
+            access,
+            share,
+            &attributes,
+            CREATE_NEW,
+            FILE_ATTRIBUTE_NORMAL,
+            null_mut(),
+        ))
+    };
     handle.map(File::from)
 }
 
@@ -63,7 +79,8 @@ pub fn create_dir(dir: &Path) -> io::Result<()> {
 }
 
 pub fn is_private(file: &File, others: u32) -> io::Result<bool> {
-    let forbidden = RIGHTS.iter().filter(|(mode, _)| others & mode != 0).fold(0, |all, (_, rights)| all | rights);
+    let forbidden =
+        RIGHTS.iter().filter(|(mode, _)| others & mode != 0).fold(0, |all, (_, rights)| all | rights);
     let user = user_id()?;
     let is_trusted = |id: String| id == user || PRIVILEGED.contains(&id.as_str());
     let (mut owner, mut list, mut descriptor) = (null_mut::<c_void>(), null_mut::<ACL>(), Local(null_mut()));
@@ -71,7 +88,16 @@ pub fn is_private(file: &File, others: u32) -> io::Result<bool> {
     // SAFETY: `owner`, `list` and its entries point into `descriptor`, which lives to the end of the function. An entry
     // is read as the type that its header names.
     unsafe {
-        let error = GetSecurityInfo(file.as_raw_handle(), SE_FILE_OBJECT, wanted, &mut owner, null_mut(), &mut list, null_mut(), &mut descriptor.0);
+        let error = GetSecurityInfo(
+            file.as_raw_handle(),
+            SE_FILE_OBJECT,
+            wanted,
+            &mut owner,
+            null_mut(),
+            &mut list,
+            null_mut(),
+            &mut descriptor.0,
+        );
         if error != 0 {
             return Err(io::Error::from_raw_os_error(error.cast_signed()));
         }
@@ -84,7 +110,10 @@ pub fn is_private(file: &File, others: u32) -> io::Result<bool> {
             check(GetAce(list, index.into(), &mut entry))?;
             let allowed = entry.cast::<ACCESS_ALLOWED_ACE>();
             let is_harmless = match (*entry.cast::<ACE_HEADER>()).AceType {
-                ALLOWS => (*allowed).Mask & forbidden == 0 || is_trusted(id_text((&raw mut (*allowed).SidStart).cast())?),
+                ALLOWS => {
+                    (*allowed).Mask & forbidden == 0
+                        || is_trusted(id_text((&raw mut (*allowed).SidStart).cast())?)
+                }
                 kind => kind == DENIES,
             };
             if !is_harmless {
@@ -120,12 +149,23 @@ fn owner_only(flags: &str) -> io::Result<Local> {
     let text = wide(format!("O:{user}D:P(A;{flags};FA;;;{user})"))?;
     let mut descriptor = Local(null_mut());
     // SAFETY: the text ends with a zero, and the size is optional.
-    check(unsafe { ConvertStringSecurityDescriptorToSecurityDescriptorW(text.as_ptr(), SDDL_REVISION_1, &mut descriptor.0, null_mut()) })?;
+    check(unsafe {
+        ConvertStringSecurityDescriptorToSecurityDescriptorW(
+            text.as_ptr(),
+            SDDL_REVISION_1,
+            &mut descriptor.0,
+            null_mut(),
+        )
+    })?;
     Ok(descriptor)
 }
 
 fn attributes(descriptor: &Local) -> SECURITY_ATTRIBUTES {
-    SECURITY_ATTRIBUTES { nLength: size_of::<SECURITY_ATTRIBUTES>() as u32, lpSecurityDescriptor: descriptor.0, bInheritHandle: 0 }
+    SECURITY_ATTRIBUTES {
+        nLength: size_of::<SECURITY_ATTRIBUTES>() as u32,
+        lpSecurityDescriptor: descriptor.0,
+        bInheritHandle: 0,
+    }
 }
 
 /// The security identifier of this process's user.

@@ -1,6 +1,13 @@
 //! Converts the arguments and results of Windows' calls.
 
-use std::{ffi::OsStr, io, os::windows::{ffi::OsStrExt as _, io::{FromRawHandle as _, OwnedHandle}}};
+use std::{
+    ffi::OsStr,
+    io,
+    os::windows::{
+        ffi::OsStrExt as _,
+        io::{FromRawHandle as _, OwnedHandle},
+    },
+};
 
 use windows_sys::Win32::Foundation::{HANDLE, INVALID_HANDLE_VALUE};
 

@@ -4,7 +4,10 @@ use std::{
     fs::{self, File},
     hash::{BuildHasher as _, RandomState},
     io,
-    os::windows::{fs::{FileExt as _, OpenOptionsExt as _}, io::{AsRawHandle as _, AsRawSocket as _}},
+    os::windows::{
+        fs::{FileExt as _, OpenOptionsExt as _},
+        io::{AsRawHandle as _, AsRawSocket as _},
+    },
     path::{Path, PathBuf},
     ptr::null_mut,
     time::{Duration, Instant},
@@ -37,15 +40,23 @@ pub trait FileExt {
 
 impl FileExt for File {
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        in_parts(bytes.len(), io::ErrorKind::WriteZero, |done| self.seek_write(&bytes[done..], offset + done as u64))
+        in_parts(bytes.len(), io::ErrorKind::WriteZero, |done| {
+            self.seek_write(&bytes[done..], offset + done as u64)
+        })
     }
 
     fn read_exact_at(&self, into: &mut [u8], offset: u64) -> io::Result<()> {
-        in_parts(into.len(), io::ErrorKind::UnexpectedEof, |done| self.seek_read(&mut into[done..], offset + done as u64))
+        in_parts(into.len(), io::ErrorKind::UnexpectedEof, |done| {
+            self.seek_read(&mut into[done..], offset + done as u64)
+        })
     }
 }
 
-fn in_parts(bytes: usize, short: io::ErrorKind, mut part: impl FnMut(usize) -> io::Result<usize>) -> io::Result<()> {
+fn in_parts(
+    bytes: usize,
+    short: io::ErrorKind,
+    mut part: impl FnMut(usize) -> io::Result<usize>,
+) -> io::Result<()> {
     let mut done = 0;
     while done < bytes {
         match part(done)? {

@@ -2,7 +2,10 @@
 
 use std::{
     io,
-    os::windows::{io::{AsRawHandle as _, OwnedHandle}, process::CommandExt as _},
+    os::windows::{
+        io::{AsRawHandle as _, OwnedHandle},
+        process::CommandExt as _,
+    },
     process::Command,
     time::{Duration, UNIX_EPOCH},
 };
@@ -10,10 +13,15 @@ use std::{
 use windows_sys::Win32::{
     Foundation::FILETIME,
     System::{
-        Diagnostics::ToolHelp::{CreateToolhelp32Snapshot, PROCESSENTRY32W, Process32FirstW, Process32NextW, TH32CS_SNAPPROCESS},
+        Diagnostics::ToolHelp::{
+            CreateToolhelp32Snapshot, PROCESSENTRY32W, Process32FirstW, Process32NextW, TH32CS_SNAPPROCESS,
+        },
         Performance::{QueryPerformanceCounter, QueryPerformanceFrequency},
         ProcessStatus::{K32GetProcessMemoryInfo, PROCESS_MEMORY_COUNTERS},
-        Threading::{CREATE_NEW_PROCESS_GROUP, GetCurrentProcess, GetProcessHandleCount, GetProcessTimes, OpenProcess, PROCESS_QUERY_LIMITED_INFORMATION, PROCESS_TERMINATE, TerminateProcess},
+        Threading::{
+            CREATE_NEW_PROCESS_GROUP, GetCurrentProcess, GetProcessHandleCount, GetProcessTimes, OpenProcess,
+            PROCESS_QUERY_LIMITED_INFORMATION, PROCESS_TERMINATE, TerminateProcess,
+        },
     },
 };
 
@@ -56,7 +64,9 @@ fn start_and_cpu() -> (Duration, Duration) {
     // SAFETY: the call writes the four values.
     check(unsafe { GetProcessTimes(GetCurrentProcess(), &mut start, &mut end, &mut kernel, &mut user) })
         .expect("a process may read its own times");
-    let time = |t: FILETIME| Duration::from_nanos((u64::from(t.dwHighDateTime) << 32) | u64::from(t.dwLowDateTime)) * 100;
+    let time = |t: FILETIME| {
+        Duration::from_nanos((u64::from(t.dwHighDateTime) << 32) | u64::from(t.dwLowDateTime)) * 100
+    };
     (time(start).saturating_sub(BEFORE_1970), time(kernel) + time(user))
 }
 
@@ -102,7 +112,8 @@ fn threads() -> io::Result<u32> {
 
 pub fn resident_bytes(pid: u32) -> io::Result<u64> {
     let process = open(pid, PROCESS_QUERY_LIMITED_INFORMATION)?;
-    let (mut counters, bytes) = (PROCESS_MEMORY_COUNTERS::default(), size_of::<PROCESS_MEMORY_COUNTERS>() as u32);
+    let (mut counters, bytes) =
+        (PROCESS_MEMORY_COUNTERS::default(), size_of::<PROCESS_MEMORY_COUNTERS>() as u32);
     // SAFETY: the handle is open, and the counters have `bytes` bytes.
     check(unsafe { K32GetProcessMemoryInfo(process.as_raw_handle(), &mut counters, bytes) })?;
     Ok(counters.WorkingSetSize as u64)
