@@ -9,9 +9,10 @@ use std::{
 };
 
 use crate::real;
-use crate::real::{RealDisk, os};
+use crate::real::RealDisk;
 use millet_core::world::Disk;
 use millet_testkit::{SimDisk, process::Process};
+use millet_world::os;
 
 fn keeps_its_promises(disk: &dyn Disk, root: &Path) {
     let dir = root.join("a/b");

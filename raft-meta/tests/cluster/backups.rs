@@ -24,7 +24,7 @@ use millet_raft_meta::{
 use millet_testkit::{SeededEntropy, StdThreads, until_async, until_ok, until_some};
 
 use crate::cluster::rig::{self, Cluster, LIMIT, Node, Settings, node_info, open, player, renew};
-use crate::real::disk::RealDisk;
+use crate::real::RealDisk;
 
 const TTL: Duration = Duration::from_secs(2);
 

@@ -1,12 +1,7 @@
-//! The real disk, as the server has it: compiled in from there, since the server stands above this crate.
+//! The real disk, and what tests on it share.
 #![allow(dead_code)]
 
-#[path = "../../../../world/src/disk.rs"]
-pub mod disk;
-#[path = "../../../../world/src/os.rs"]
-pub mod os;
-
-pub use disk::RealDisk;
+pub use millet_world::RealDisk;
 
 /// A temporary folder in memory, where syncs cost nothing, if the machine has such a place.
 pub fn temporary() -> tempfile::TempDir {

@@ -80,7 +80,7 @@ pub fn create_dir(dir: &Path) -> io::Result<()> {
 
 pub fn is_private(file: &File, others: u32) -> io::Result<bool> {
     let forbidden =
-        RIGHTS.iter().filter(|(mode, _)| others & mode != 0).fold(0, |all, (_, rights)| all | rights);
+        RIGHTS.iter().filter(|(mode, _)| others & mode != 0).fold(0_u32, |all, (_, rights)| all | rights);
     let user = user_id()?;
     let is_trusted = |id: String| id == user || PRIVILEGED.contains(&id.as_str());
     let (mut owner, mut list, mut descriptor) = (null_mut::<c_void>(), null_mut::<ACL>(), Local(null_mut()));
