@@ -32,6 +32,8 @@ mod sockets;
 mod spare;
 mod stall;
 mod sys;
+#[doc(hidden)]
+pub mod supervisor;
 mod tasks;
 #[doc(hidden)]
 pub mod terminal;

@@ -267,7 +267,7 @@ impl NodeBuilder {
     }
 
     async fn start_until(self, ended: impl Future<Output = Ending>) -> Result<Node, StartError> {
-        let mut ended = std::pin::pin!(ended);
+        let mut ended = std::pin::pin!(millet_world::supervisor::or_end_of_input(ended));
         let is_founder = self.init == Some(true) && !self.config.is_alone();
         let node = self.launch_until(ended.as_mut()).await?;
         let starting = async {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet_core::BoxFuture;
 use millet_directory::{Left, Residents};
-use millet_world::signals::Endings;
+use millet_world::{signals::Endings, supervisor};
 
 use super::Node;
 
@@ -101,6 +101,7 @@ impl Node {
                     tracing::warn!(node = %self.id(), "a peer did not say farewell within {FAREWELL:?}");
                 }
             }
+            self.wait_for_other_nodes(drained_by.since(self.world.clock.boottime())).await;
             directory.close(drained, until).await
         };
         let left = tokio::select! {
@@ -123,6 +124,23 @@ impl Node {
         self.stop.cancel();
         tracing::info!(node = %self.id(), ?left, "node left");
         left.into()
+    }
+
+    /// A supervisor ends all its nodes at once. The only metadata member goes last: the others need it to save their
+    /// state and close their sessions.
+    async fn wait_for_other_nodes(&self, limit: Duration) {
+        if !self.config.is_alone() || !supervisor::is_supervised() {
+            return;
+        }
+        let mut changes = self.directory.changes();
+        let others_left = async {
+            while self.directory.view().sessions().nth(1).is_some() {
+                let _either = tokio::time::timeout(LOOK, changes.changed()).await;
+            }
+        };
+        if tokio::time::timeout(limit, others_left).await.is_err() {
+            tracing::warn!(node = %self.id(), "the only metadata member leaves before the other nodes");
+        }
     }
 
     /// Waits until the session has been valid for so long.
@@ -151,8 +169,8 @@ impl Node {
     pub async fn until_signal(self) -> Result<Departure, std::io::Error> {
         let mut endings = Endings::new()?;
         tokio::select! {
-            signal = endings.next() => tracing::info!("{signal}: leaving"),
-            Err(refusal) = self.started() => {
+            signal = supervisor::or_end_of_input(endings.next()) => tracing::info!("{signal}: leaving"),
+            Err(refusal) = async { self.started().await.map(|()| supervisor::report_ready()) } => {
                 self.shutdown().await;
                 return Err(std::io::Error::other(refusal));
             }
@@ -161,7 +179,8 @@ impl Node {
     }
 
     pub(super) async fn until(self, endings: &mut Endings) -> Departure {
-        let signal = endings.next().await;
+        supervisor::report_ready();
+        let signal = supervisor::or_end_of_input(endings.next()).await;
         tracing::info!("{signal}: leaving");
         self.shutdown().await
     }
