@@ -3,7 +3,7 @@
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::{
-    audit, bench, call, check, client, context, data, doctor, events,
+    audit, bench, call, check, client, context, data, dev, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
     grain, history, inbox, job, lease, meta, node,
@@ -107,6 +107,8 @@ pub enum Command {
     Man(shell::Man),
     /// A new project from a template.
     New(template::New),
+    /// Runs a project on this machine, and rebuilds and restarts it at each save.
+    Dev(dev::Dev),
     /// Typed routes and events for a client, from the grains' interfaces.
     #[command(subcommand)]
     Sdk(sdk::Command),
@@ -134,7 +136,7 @@ impl Command {
             Self::Meta(meta) => meta.is_read(),
             Self::Check(_) | Self::Doctor(_) => true,
             Self::Events(_) | Self::Top(_) | Self::Bench(_) | Self::Context(_) => false,
-            Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Sdk(_) => false,
+            Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Dev(_) | Self::Sdk(_) => false,
         }
     }
 
@@ -158,7 +160,15 @@ impl Command {
 
     /// Whether it asks no node.
     pub fn is_local(&self) -> bool {
-        matches!(self, Self::Context(_) | Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Sdk(_))
+        matches!(
+            self,
+            Self::Context(_)
+                | Self::Completion(_)
+                | Self::Man(_)
+                | Self::New(_)
+                | Self::Dev(_)
+                | Self::Sdk(_)
+        )
     }
 
     pub(crate) async fn run(&self, session: &Session, global: &Global) -> Result<Done, Trouble> {
@@ -189,6 +199,7 @@ impl Command {
             Self::Completion(shell) => shell::completion(shell, Cli::command())?,
             Self::Man(man) => shell::man(man, Cli::command())?,
             Self::New(new) => template::run(new)?.into(),
+            Self::Dev(dev) => dev::run(dev).await?,
             Self::Sdk(sdk) => sdk::run(sdk)?,
             Self::Version => version::run(session).await?.into(),
         })

@@ -12,6 +12,7 @@ mod cli;
 mod client;
 mod context;
 mod data;
+mod dev;
 mod doctor;
 mod events;
 mod exit;
@@ -82,7 +83,8 @@ fn main() -> ExitCode {
     let done = runtime.block_on(async {
         tokio::select! {
             done = run(&cli, &form) => done,
-            () = interrupted() => {
+            // `dev` listens itself, to stop its nodes first.
+            () = interrupted(), if !matches!(cli.command, cli::Command::Dev(_)) => {
                 if cli.command.is_write() {
                     output::tell("interrupted; what was asked for may go on: see milletctl audit");
                 }

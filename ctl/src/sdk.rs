@@ -12,6 +12,9 @@ use crate::{
     text::{clean, count},
 };
 
+/// The default namespace of generated C#.
+pub const NAMESPACE: &str = "Millet.Generated";
+
 /// For which language.
 #[derive(Subcommand)]
 pub enum Command {
@@ -22,7 +25,7 @@ pub enum Command {
         #[command(flatten)]
         files: Files,
         /// The namespace of the generated types
-        #[arg(long, value_name = "NAME", default_value = "Millet.Generated")]
+        #[arg(long, value_name = "NAME", default_value = NAMESPACE)]
         namespace: String,
     },
 }

@@ -2,6 +2,8 @@
 
 mod call;
 mod data;
+#[cfg(unix)]
+mod dev;
 mod live;
 mod manual;
 mod meta;

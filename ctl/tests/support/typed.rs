@@ -348,6 +348,7 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "check leases --format json --admin {closed}",
         ],
     ),
+    ("dev", &["dev {dir}/nowhere"]),
     (
         "doctor",
         &["? doctor --dir {dir} --port {admin},{closed} -c check", "doctor --dir {dir} --port nowhere"],

@@ -1,0 +1,84 @@
+//! The addresses that pages and tools use. Each connection is forwarded to the next node in turn.
+//!
+//! While the nodes are replaced, new connections wait here. A client that was refused would back off for a random
+//! time, which soon exceeds the restart itself.
+
+use std::{net::SocketAddr, time::Duration};
+
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use super::{
+    layout::{Layout, Port},
+    say,
+};
+
+/// A connection that has waited this long for nodes is closed.
+const HOLD: Duration = Duration::from_secs(30);
+/// For each port. Further ones are closed; a load test should use the nodes' own ports.
+const MAX_CONNECTIONS: usize = 1024;
+/// After a failed accept, such as for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(500);
+
+/// Dropping it closes its ports and connections.
+pub struct Proxy {
+    is_open: watch::Sender<bool>,
+    _listeners: JoinSet<()>,
+}
+
+impl Proxy {
+    /// It holds connections until [`Proxy::open`].
+    pub async fn bind(layout: Layout) -> Result<Self, String> {
+        let (is_open, mut listeners) = (watch::Sender::new(false), JoinSet::new());
+        for port in [Port::Api, Port::Admin, Port::Client] {
+            let address = layout.proxy(port);
+            let listener =
+                TcpListener::bind(address).await.map_err(|e| format!("cannot listen on {address}: {e}"))?;
+            let nodes = layout.numbers().map(|number| layout.node(number, port)).collect();
+            listeners.spawn(accept(listener, nodes, is_open.subscribe()));
+        }
+        Ok(Self { is_open, _listeners: listeners })
+    }
+
+    pub fn open(&self) {
+        self.is_open.send_replace(true);
+    }
+
+    pub fn hold(&self) {
+        self.is_open.send_replace(false);
+    }
+}
+
+async fn accept(listener: TcpListener, mut nodes: Vec<SocketAddr>, is_open: watch::Receiver<bool>) {
+    let mut connections = JoinSet::new();
+    loop {
+        let accepted = listener.accept().await;
+        while connections.try_join_next().is_some() {}
+        match accepted {
+            Ok((client, _)) if connections.len() < MAX_CONNECTIONS => {
+                connections.spawn(forward(client, nodes.clone(), is_open.clone()));
+                nodes.rotate_left(1);
+            }
+            Ok(_) => say(format!("over {MAX_CONNECTIONS} connections; use a node's own port, {}", nodes[0])),
+            Err(e) => {
+                say(format!("cannot accept a connection: {e}"));
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn forward(mut client: TcpStream, nodes: Vec<SocketAddr>, mut is_open: watch::Receiver<bool>) {
+    let has_opened = matches!(timeout(HOLD, is_open.wait_for(|is_open| *is_open)).await, Ok(Ok(_)));
+    // `connect` takes the first address that accepts.
+    if has_opened && let Ok(mut node) = TcpStream::connect(&nodes[..]).await {
+        let _only_slower = client.set_nodelay(true).and(node.set_nodelay(true));
+        let _both_ends_see_it = tokio::io::copy_bidirectional(&mut client, &mut node).await;
+    } else {
+        say("closed a connection, because no node runs");
+    }
+}

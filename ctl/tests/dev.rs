@@ -1,0 +1,250 @@
+//! `milletctl dev` with real node processes. Nothing is compiled: a script stands in for cargo, and the "program" that
+//! it builds is a script that runs this test program as a node.
+
+use std::{
+    env, fs,
+    net::{SocketAddr, TcpListener},
+    path::Path,
+    process::Stdio,
+    time::Duration,
+};
+
+use millet::{
+    Node,
+    config::Config,
+    edge::{
+        Socket,
+        bot::{Bot, Dial, Options},
+    },
+    prelude::*,
+};
+use millet_testkit::{free_addresses, test_name, until_async, until_some};
+use serde_json::{Value, json};
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::TcpStream,
+    process::{Child, Command},
+};
+
+use crate::support::program;
+
+/// Set in a node's process: the name of its build.
+const BUILD: &str = "DEV_TEST_BUILD";
+const LIMIT: Duration = Duration::from_secs(120);
+const READY: &str = "| ready:";
+const KEPT: &str = "the previous build runs";
+
+/// With `CARGO=sh`, `cargo build` runs the file `build`.
+const CARGO: &str = r#"sh -n src/main.rs || exit 101
+cp src/main.rs target/game && chmod +x target/game && : > target/game.d
+echo "{\"executable\": \"$PWD/target/game\"}"
+"#;
+const SETTINGS: &str = "[package.metadata.millet.dev]
+sources = ['api.rs']
+typescript = 'web/api.ts'
+env = { MILLET_NODE_CLIENT_GRACE_MS = '600000', MILLET_NODE_DRAIN_LIMIT_MS = '25000' }
+";
+
+pub struct Gamer {
+    level: Persistent<u64>,
+}
+
+impl Grain for Gamer {
+    type Service = GamerService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { level: c.state("level") }
+    }
+    millet::states!(level);
+}
+
+#[millet::grain(name = "test.Gamer", key = text)]
+impl Gamer {
+    /// Logs in as Ada.
+    #[client(open)]
+    async fn sign_in(&self, ctx: &Ctx<Self>) -> Result<(), String> {
+        ctx.client().login("ada").await.map_err(|e| e.to_string())?;
+        Ok(())
+    }
+
+    /// Raises the level, and returns the build's name with it. It may be retried.
+    #[client]
+    async fn reach(&mut self, _ctx: &Ctx<Self>, level: u64) -> String {
+        *self.level = level.max(*self.level);
+        format!("{} {}", env::var(BUILD).unwrap_or_default(), *self.level)
+    }
+}
+
+/// Runs a node, and records whether it has closed its session.
+async fn be_a_node(build: &str) {
+    let config = Config { cluster: crate::steady::steady().cluster, ..Config::from_env().expect("settings") };
+    let record = format!("{build}-{}", config.node.name);
+    let _logging = millet::logs::start(&config);
+    let left = Node::builder().config(config).grain::<Gamer>().run().await.expect("it starts");
+    fs::write(record, left.closed.to_string()).expect("written");
+}
+
+struct Project {
+    dir: tempfile::TempDir,
+    base: SocketAddr,
+    /// How much of the log was awaited.
+    seen_bytes: usize,
+}
+
+impl Project {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        ["src", "target"].iter().for_each(|name| fs::create_dir(dir.path().join(name)).expect("a folder"));
+        for (file, text) in [("Cargo.toml", SETTINGS), ("build", CARGO), ("api.rs", include_str!("dev.rs"))] {
+            fs::write(dir.path().join(file), text).expect("written");
+        }
+        // The host is this test's own. The ports lie below those that the system hands out.
+        let mut base: SocketAddr = free_addresses(1)[0].parse().expect("an address");
+        base.set_port(10_000 + base.port() % 5_000);
+        Self { dir, base, seen_bytes: 0 }
+    }
+
+    fn root(&self) -> &Path {
+        self.dir.path()
+    }
+
+    fn read(&self, file: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.root().join(file)).unwrap_or_default()).into_owned()
+    }
+
+    /// Saves a program whose manifest names this `state`, and which runs `node` as a node.
+    fn save(&self, state: &str, node: &str) {
+        let manifest = Node::builder().grain::<Gamer>().manifest().expect("a manifest").to_json();
+        let manifest = manifest.replacen("\"level\"", &format!("{state:?}"), 1);
+        let script =
+            format!("#!/bin/sh\nif [ $1 = manifest ]; then cat <<'END'\n{manifest}\nEND\nexit; fi\n{node}\n");
+        let part = self.root().join("part");
+        fs::write(&part, script)
+            .and_then(|()| fs::rename(&part, self.root().join("src/main.rs")))
+            .expect("saved");
+    }
+
+    fn command(&self) -> Command {
+        let mut command = program(self.root());
+        command.arg("dev").arg(self.root()).args(["--listen", &self.base.to_string()]).env("CARGO", "sh");
+        command
+    }
+
+    async fn refusal(&self, code: i32) -> String {
+        let output = self.command().output().await.expect("it runs");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        String::from_utf8(output.stderr).expect("text")
+    }
+
+    fn start(&self, nodes: &str) -> Child {
+        let log = fs::File::options().create(true).append(true).open(self.root().join("log")).expect("a log");
+        self.command().args(["--nodes", nodes]).stdin(Stdio::piped()).stderr(log).spawn().expect("it runs")
+    }
+
+    async fn logs(&mut self, text: &str) {
+        let at = until_some(text, async || self.read("log")[self.seen_bytes..].find(text), LIMIT).await;
+        self.seen_bytes += at + text.len();
+    }
+
+    /// It has no token, so it cannot log in again by itself.
+    async fn player(&self) -> Bot {
+        let address = SocketAddr::new(self.base.ip(), self.base.port() + 3);
+        let dial: Dial = Box::new(move || {
+            Box::pin(
+                async move { TcpStream::connect(address).await.map(|it| Box::new(it) as Box<dyn Socket>) },
+            )
+        });
+        let (bot, driver) = Bot::new(Options { dial, token: None, patience: LIMIT / 4, seed: 1 }, |_| {});
+        tokio::spawn(driver);
+        call(&bot, "test.Gamer.sign_in", json!({})).await;
+        bot
+    }
+}
+
+impl Drop for Project {
+    /// The harness shows it if the test fails.
+    fn drop(&mut self) {
+        eprintln!("{}", self.read("log"));
+    }
+}
+
+fn node(build: &str) -> String {
+    let program = env::current_exe().expect("this program");
+    format!("export {BUILD}={build}; exec '{}' --exact {} --nocapture", program.display(), test_name())
+}
+
+async fn call(bot: &Bot, route: &str, args: Value) -> Value {
+    let answer = async || {
+        let answer = bot.call(route, args.clone()).await;
+        answer.inspect_err(|failure| assert_ne!(failure.error, "offline", "the session has ended")).ok()
+    };
+    until_some(route, answer, LIMIT).await
+}
+
+async fn reach(bot: &Bot, level: u64) -> Value {
+    call(bot, "test.Gamer.reach", json!({ "level": level })).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_player_keeps_session_and_state_through_good_and_bad_saves() {
+    if let Ok(build) = env::var(BUILD) {
+        return be_a_node(&build).await;
+    }
+    let mut project = Project::new();
+    project.save("level", &node("one"));
+    let mut dev = project.start("2");
+    project.logs(READY).await;
+    assert!(project.read("web/api.ts").contains("reach"));
+    let ada = project.player().await;
+    assert_eq!(reach(&ada, 7).await, "one 7");
+
+    assert!(project.refusal(6).await.contains("another milletctl dev"));
+
+    for (state, program, why) in [
+        ("level", "(".to_owned(), "cargo build failed"),
+        ("level", "exit 3".to_owned(), "node-1 did not start"),
+        ("rank", node("two"), "test.Gamer state level"),
+    ] {
+        project.save(state, &program);
+        project.logs(why).await;
+        project.logs(KEPT).await;
+        assert_eq!(reach(&ada, 0).await, "one 7", "{why}");
+    }
+    dev.stdin.as_mut().unwrap().write_all(b"accept\n").await.unwrap();
+    project.logs(READY).await;
+    assert_eq!(reach(&ada, 0).await, "two 7");
+
+    dev.kill().await.unwrap();
+    for record in ["two-node-1", "two-node-2"] {
+        until_async("the node leaves", async || !project.read(record).is_empty(), LIMIT).await;
+        assert_eq!(project.read(record), "true", "{record} has not closed its session");
+    }
+
+    let mut dev = project.start("1");
+    project.logs(READY).await;
+    project.save("rank", &node("three"));
+    project.logs(READY).await;
+    assert_eq!(reach(&ada, 0).await, "three 7");
+    drop(ada);
+
+    dev.stdin.as_mut().unwrap().write_all(b"reset\n").await.unwrap();
+    project.logs(READY).await;
+    assert_eq!(reach(&project.player().await, 0).await, "three 0");
+
+    fs::remove_file(project.root().join("three-node-1")).unwrap();
+    let interrupt = format!("kill -INT {}", dev.id().unwrap());
+    assert!(Command::new("sh").args(["-c", &interrupt]).status().await.unwrap().success());
+    assert!(dev.wait().await.unwrap().success());
+    assert_eq!(project.read("three-node-1"), "true", "the node leaves before the command ends");
+}
+
+#[tokio::test]
+async fn a_port_in_use_is_named_before_anything_is_built() {
+    let project = Project::new();
+    let api = SocketAddr::new(project.base.ip(), project.base.port() + 1);
+    let _taken = TcpListener::bind(api).unwrap();
+    let error = project.refusal(1).await;
+    assert!(
+        error.starts_with(&format!("error: cannot listen on {api}")) && error.contains("--listen"),
+        "{error}"
+    );
+}
