@@ -32,17 +32,19 @@ impl Noticed {
     }
 
     /// The lines of the report.
-    pub fn print(self) {
+    pub fn lines(self) -> Vec<String> {
+        let mut lines = Vec::new();
         if self.has_failed() {
             let Self { outages, resets, .. } = self;
-            println!(
+            lines.push(format!(
                 "the database failed, so failed calls are expected: nodes saw {outages} outages and {resets} failovers"
-            );
+            ));
         }
         if self.losses > 0 {
-            println!(
-                "the database has LOST commits that it had acknowledged; promote only a synchronous replica"
-            );
+            let lost =
+                "the database has LOST commits that it had acknowledged; promote only a synchronous replica";
+            lines.push(lost.to_owned());
         }
+        lines
     }
 }

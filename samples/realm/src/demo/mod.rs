@@ -80,7 +80,10 @@ pub struct Options {
     /// Calls a second; without it, 60 % of what a short measurement at the start finds.
     #[arg(long)]
     rate: Option<f64>,
-    /// Print a JSON object as the last line.
+    /// End with the full report: failed calls, latencies and failover times. A run that fails always does.
+    #[arg(long)]
+    verbose: bool,
+    /// Print the full report, and a JSON object as the last line.
     #[arg(long)]
     json: bool,
 }
@@ -108,12 +111,11 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
     }
     let (mut report, noticed) = (result?, cluster.heard.lock().database);
     report.database = schema.map(|_| noticed);
-    report.print();
+    print!("{}", if o.verbose || o.json { report.full() } else { report.ending(o.graceful) });
     if o.json {
         println!("{}", serde_json::to_string(&report)?);
     }
-    let errors = if noticed.has_failed() { noticed.losses } else { report.survivor_errors };
-    Ok(i32::from(report.lost + report.doubled + errors != 0))
+    Ok(i32::from(report.has_failed()))
 }
 
 async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {

@@ -135,7 +135,7 @@ fn millis(us: u64) -> String {
 }
 
 /// The result; its fields are the JSON line.
-#[derive(Serialize, Debug)]
+#[derive(Serialize, Default, Debug)]
 pub struct Report {
     pub nodes: u64,
     pub players: u64,
@@ -163,6 +163,12 @@ pub struct Report {
     pub database: Option<Noticed>,
     #[serde(skip)]
     remarks: Vec<String>,
+    /// The line on what was read back.
+    #[serde(skip)]
+    read_back: String,
+    /// Grains of the lost node that have not answered since.
+    #[serde(skip)]
+    still_away: usize,
 }
 
 impl Report {
@@ -204,7 +210,7 @@ impl Report {
         if read.gold_off != 0 {
             remarks.push(format!("the guilds' gold is off by {}", read.gold_off));
         }
-        println!(
+        let read_back = format!(
             "read back: {} ledgers and {} treasuries; guarantee: {}",
             read.players,
             read.guilds,
@@ -237,15 +243,52 @@ impl Report {
             ready_ms,
             database: None,
             remarks,
+            read_back,
+            still_away: a.still_away(),
         }
     }
 
-    /// The report for people.
-    pub fn print(&self) {
-        for r in &self.remarks {
-            println!("  {r}");
+    /// Whether a deed is lost or doubled, or a call has failed that no fault explains.
+    pub fn has_failed(&self) -> bool {
+        let database = self.database.unwrap_or_default();
+        let errors = if database.has_failed() { database.losses } else { self.survivor_errors };
+        self.lost + self.doubled + errors != 0
+    }
+
+    /// A few lines for a newcomer, or the full report if the run has failed.
+    pub fn ending(&self, is_graceful: bool) -> String {
+        if self.has_failed() {
+            return self.full() + "FAILED. Run again with --keep to keep the nodes' logs.\n";
         }
-        println!(
+        let Self { players, calls, acknowledged, .. } = self;
+        let mut lines =
+            vec![format!("\n{players} players made {calls} calls, and {acknowledged} were answered.")];
+        match (self.failover_ms_max, self.still_away) {
+            (None, 0) => {}
+            _ if is_graceful => lines.push("One node shut down gracefully.".to_owned()),
+            (Some(ms), 0) => lines.push(format!(
+                "One node was killed. All its grains answered again within {:.1} s.",
+                ms.div_ceil(100) as f64 / 10.0
+            )),
+            (_, away) => lines
+                .push(format!("One node was killed. {away} of its grains did not answer again under load.")),
+        }
+        lines.extend(self.database.unwrap_or_default().lines());
+        if acknowledged < calls {
+            let interrupted = calls - acknowledged;
+            lines.push(format!(
+                "That interrupted {interrupted} of the calls, as expected; --verbose shows examples."
+            ));
+        }
+        lines.push("Every confirmed action is stored exactly once: lost 0, doubled 0.\n".to_owned());
+        lines.join("\n")
+    }
+
+    /// All figures, with examples of the calls that failed.
+    pub fn full(&self) -> String {
+        let mut lines = vec![self.read_back.clone()];
+        lines.extend(self.remarks.iter().map(|remark| format!("  {remark}")));
+        lines.push(format!(
             "{} calls: {} acknowledged, {} unknown, {} errors ({} on survivors); {:.0} deeds/s; p50 {}, p99 {}",
             self.calls,
             self.acknowledged,
@@ -255,17 +298,68 @@ impl Report {
             self.deeds_per_s,
             millis(self.p50_us),
             millis(self.p99_us)
-        );
+        ));
         if let (Some(p50), Some(p99), Some(max)) =
             (self.failover_ms_p50, self.failover_ms_p99, self.failover_ms_max)
         {
             let expiry = self.lease_expiry_ms.map_or("not seen".into(), |ms| format!("{ms} ms"));
-            println!(
+            lines.push(format!(
                 "lease expiry {expiry}; failover p50 {p50} ms, p99 {p99} ms, max {max} ms; survivors' p99 {:.1} ms",
                 self.survivor_p99_ms
-            );
+            ));
         }
-        self.database.unwrap_or_default().print();
-        println!("lost {}, doubled {}", self.lost, self.doubled);
+        lines.extend(self.database.unwrap_or_default().lines());
+        lines.push(format!("lost {}, doubled {}\n", self.lost, self.doubled));
+        lines.join("\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SAMPLE: &str = "victim: realm.Player/7 via node 2: the connection broke";
+
+    fn killed() -> Report {
+        Report {
+            players: 10,
+            calls: 500,
+            acknowledged: 480,
+            failover_ms_max: Some(2910),
+            remarks: vec![SAMPLE.to_owned()],
+            ..Report::default()
+        }
+    }
+
+    #[test]
+    fn a_good_run_ends_without_the_failed_calls() {
+        let expected = "
+10 players made 500 calls, and 480 were answered.
+One node was killed. All its grains answered again within 3.0 s.
+That interrupted 20 of the calls, as expected; --verbose shows examples.
+Every confirmed action is stored exactly once: lost 0, doubled 0.
+";
+        assert_eq!(killed().ending(false), expected);
+        assert!(killed().full().contains(SAMPLE));
+    }
+
+    #[test]
+    fn the_ending_claims_only_what_happened() {
+        assert!(!killed().ending(true).contains("killed"));
+        assert!(!Report::default().ending(false).contains("node"));
+        assert!(Report { still_away: 2, ..killed() }.ending(false).contains("2 of its grains did not"));
+    }
+
+    #[test]
+    fn a_failed_run_shows_its_lines() {
+        for report in [
+            Report { lost: 1, ..killed() },
+            Report { doubled: 1, ..killed() },
+            Report { survivor_errors: 1, ..killed() },
+            Report { database: Some(Noticed { losses: 1, ..Noticed::default() }), ..killed() },
+        ] {
+            let ending = report.ending(false);
+            assert!(ending.contains(SAMPLE) && ending.contains("FAILED"), "{ending}");
+        }
     }
 }

@@ -80,9 +80,9 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
     let read = readback::read_back(&bots).await;
     let nodes = o.api.len() as u64;
     let report = Report::new(nodes, o.players, ready_ms, deeds_per_s, &bots, &read, false, None);
-    report.print();
+    print!("{}", report.full());
     if o.json {
         println!("{}", serde_json::to_string(&report)?);
     }
-    Ok(i32::from(report.lost + report.doubled + report.survivor_errors != 0))
+    Ok(i32::from(report.has_failed()))
 }
