@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use millet_process::succeeds;
 
-use crate::{cargo, chart, tidy};
+use crate::{cargo, chart, packages, tidy};
 
 /// How it is called.
 pub const USAGE: &str = "       cargo xtask bless [--data VERSION]
@@ -36,6 +36,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         }
         _ => bail!("usage:\n{USAGE}"),
     }
+    packages::save(root)?;
     tidy::write(root)?;
     let mut passed = true;
     for (package, name) in TESTS {

@@ -17,6 +17,7 @@ mod logins;
 mod markdown;
 mod mutants;
 mod new_project;
+mod packages;
 mod parallel;
 mod paths;
 mod sbom;
@@ -35,6 +36,7 @@ const USAGE: [&str; 16] = [
     bless::USAGE,
     "       cargo xtask tidy [--save]
        cargo xtask features
+       cargo xtask packages [--save | --build]
        cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank | --all] [--dist] [--json] [--keep]
        cargo xtask torture --controls [--quick | --bank | --players | --all]
@@ -67,6 +69,9 @@ fn main() -> ExitCode {
         ["check", options @ ..] => check::run(&root(), options),
         ["bless", options @ ..] => bless::run(&root(), options),
         ["features"] => features::run(&root()),
+        ["packages"] => packages::check(&root()).map(|()| true),
+        ["packages", "--save"] => packages::save(&root()).map(|()| true),
+        ["packages", "--build"] => packages::build(&root()).map(|()| true),
         ["paths"] => paths::run(&root(), false),
         ["paths", "--save"] => paths::run(&root(), true),
         ["sim", options @ ..] => sim::run(&root(), options),

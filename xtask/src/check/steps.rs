@@ -67,6 +67,7 @@ const LINTS: &[Step] = &[
         cargo doc --no-deps --lib --keep-going --features millet/bin,millet/otlp -p millet -p millet-features \
         -p millet-assembly -p millet-client -p millet-core -p millet-edge -p millet-kit -p millet-runtime"#,
     ),
+    step("packages", "cargo xtask packages"),
     step("paths", "cargo xtask paths"),
     step("deny", "cargo deny --workspace check bans licenses sources"),
 ];
@@ -186,6 +187,7 @@ const LONG: &[Step] = &[
         r#"MILLET_TEST_POSTGRES_BIN="$PWD/target/clients/postgres18/bin" cargo test --package millet-postgres"#,
     ),
     step("systems", "cargo xtask systems"),
+    step("from-packages", "cargo xtask packages --build"),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
     step("whole-chart", "cargo xtask chart --only server"),
     step("kubernetes", "cargo xtask kubernetes --quick"),

@@ -12,7 +12,7 @@ mod programs;
 mod promises;
 mod seams;
 mod shown;
-mod source;
+pub mod source;
 mod system_calls;
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
