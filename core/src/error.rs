@@ -349,6 +349,18 @@ impl<E> From<ErrorKind> for CallError<E> {
     }
 }
 
+impl From<String> for CallError<String> {
+    fn from(refusal: String) -> Self {
+        Self::App(refusal)
+    }
+}
+
+impl From<&str> for CallError<String> {
+    fn from(refusal: &str) -> Self {
+        Self::App(refusal.to_owned())
+    }
+}
+
 impl<E> CallError<E> {
     /// Whether the turn ran.
     pub fn ran(&self) -> Ran {

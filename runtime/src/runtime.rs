@@ -5,8 +5,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::join};
 use millet_commit::{Active, Neighbours};
 use millet_core::{
-    BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
-    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits, model::Ownership,
+    BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, NodeId,
+    Outcome, ServiceInfo, SessionId, ShardId,
+    callee::{Callee, KeyOf},
+    labels::Labels,
+    limits,
+    model::Ownership,
     store::StateStore,
 };
 use millet_directory::{Answers, Residents};
@@ -55,8 +59,8 @@ pub struct Runtime {
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     #[inline]
-    pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        GrainRef::<S>::new(self.binding(), key.into(), None).into()
+    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+        GrainRef::<S::Interface>::of(self.binding(), key.into_key(), None).into()
     }
 
     /// As [`Ctx::many`](crate::Ctx::many), from outside of any grain.

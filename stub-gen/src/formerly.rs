@@ -34,11 +34,12 @@ pub(crate) fn is_mark(attribute: &Attribute) -> bool {
 
 /// The names of a method's arguments, which are called `fields` in the source.
 pub(crate) fn read(signature: &syn::Signature, fields: &[(Ident, syn::Type)]) -> syn::Result<Vec<Names>> {
-    if let Some(mark) = signature.inputs.iter().take(2).flat_map(marks).next() {
+    let first_argument = signature.inputs.len() - fields.len();
+    if let Some(mark) = signature.inputs.iter().take(first_argument).flat_map(marks).next() {
         return Err(Error::new_spanned(mark, "only the names of arguments travel; remove #[formerly] here"));
     }
     let mut all: Vec<Names> = Vec::new();
-    for (input, (name, _)) in signature.inputs.iter().skip(2).zip(fields) {
+    for (input, (name, _)) in signature.inputs.iter().skip(first_argument).zip(fields) {
         let names = names(input, name)?;
         let others = all.iter().filter(|other| !other.aliases.is_empty() || !names.aliases.is_empty());
         if let Some(shared) = others.flat_map(Names::stems).find(|stem| names.stems().any(|own| own == *stem))

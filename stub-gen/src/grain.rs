@@ -193,14 +193,15 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
         return Err(Error::new(sig.generics.span(), why));
     }
     let shared = receiver(f, &plain)?;
-    context(f)?;
-    let args = sig.inputs.iter().skip(2).map(argument).collect::<syn::Result<Vec<_>>>()?;
+    let takes_context = takes_context(sig)?;
+    let first_argument = 1 + usize::from(takes_context);
+    let args = sig.inputs.iter().skip(first_argument).map(argument).collect::<syn::Result<Vec<_>>>()?;
     let returned = match &sig.output {
         ReturnType::Default => syn::parse_quote!(()),
         ReturnType::Type(_, ty) => (**ty).clone(),
     };
     let (result, error) = output(&returned)?;
-    let signature = Signature { returned, names: formerly::read(sig, &args)? };
+    let signature = Signature { returned, takes_context, names: formerly::read(sig, &args)? };
     let own = name.to_string().trim_start_matches("r#").to_owned();
     let is_marked = |mark| f.attrs.iter().any(|a| a.path().is_ident(mark));
     let method = Method {
@@ -215,14 +216,14 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
         outside: is_marked("outside"),
         docs: docs(&f.attrs),
     };
-    let client = client_mark(f)?;
+    let client = client_mark(f, first_argument)?;
     let (marks, streams) = attributes::read(f, &method, &ir::snake(&ty.to_string()), client.is_some())?;
-    let view = crate::view::read(f, shared, marks.is_plain() && !streams)?;
+    let view = crate::view::read(f, shared, sig.inputs.len() > first_argument, marks.is_plain() && !streams)?;
     Ok(Marked { method, signature, client, marks, streams, view })
 }
 
 /// Reads `#[client]` or `#[client(…)]`.
-fn client_mark(f: &syn::ImplItemFn) -> syn::Result<Option<ClientMark>> {
+fn client_mark(f: &syn::ImplItemFn, first_argument: usize) -> syn::Result<Option<ClientMark>> {
     let mut marks = f.attrs.iter().filter(|a| a.path().is_ident("client"));
     let Some(attribute) = marks.next() else { return Ok(None) };
     if let Some(second) = marks.next() {
@@ -246,7 +247,7 @@ fn client_mark(f: &syn::ImplItemFn) -> syn::Result<Option<ClientMark>> {
             return Err(Error::new_spanned(attribute, why));
         }
     };
-    if let Some(argument) = f.sig.inputs.iter().nth(2).filter(|_| !mark.is_route()) {
+    if let Some(argument) = f.sig.inputs.iter().nth(first_argument).filter(|_| !mark.is_route()) {
         let why = format!(
             "Millet calls a #[client({word})] method without arguments; remove them, and ask `ctx.client()` for the user"
         );
@@ -272,19 +273,21 @@ fn receiver(f: &syn::ImplItemFn, plain: &str) -> syn::Result<bool> {
     }
 }
 
-fn context(f: &syn::ImplItemFn) -> syn::Result<()> {
-    let fix = "the second parameter of a grain method is `ctx: &Ctx<Self>`";
-    let Some(FnArg::Typed(second)) = f.sig.inputs.iter().nth(1) else {
-        return Err(Error::new(f.sig.ident.span(), format!("{fix}; add it after the receiver")));
-    };
-    let is_ctx = match &*second.ty {
-        Type::Reference(r) if r.mutability.is_none() => match &*r.elem {
-            Type::Path(p) => p.path.segments.last().is_some_and(|s| s.ident == "Ctx"),
-            _ => false,
-        },
-        _ => false,
-    };
-    if is_ctx { Ok(()) } else { Err(Error::new(second.span(), format!("{fix}; put it before this one"))) }
+/// Whether the method takes `ctx: &Ctx<Self>`, which can only be its second parameter.
+fn takes_context(signature: &syn::Signature) -> syn::Result<bool> {
+    let mut is_taken = false;
+    for (at, input) in signature.inputs.iter().enumerate() {
+        let FnArg::Typed(input) = input else { continue };
+        let Type::Reference(reference) = &*input.ty else { continue };
+        if crate::spelling::last_name(&reference.elem) == "Ctx" {
+            if at != 1 || reference.mutability.is_some() {
+                let why = "write `ctx: &Ctx<Self>` as the second parameter, or leave it out";
+                return Err(Error::new_spanned(input, why));
+            }
+            is_taken = true;
+        }
+    }
+    Ok(is_taken)
 }
 
 fn argument(arg: &FnArg) -> syn::Result<(Ident, Type)> {

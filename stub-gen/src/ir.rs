@@ -62,6 +62,8 @@ pub(crate) struct Details {
 pub(crate) struct Signature {
     /// The whole return type, as it is written.
     pub(crate) returned: syn::Type,
+    /// Whether it has the parameter `ctx`.
+    pub(crate) takes_context: bool,
     /// The names of its arguments, in their order.
     pub(crate) names: Vec<Names>,
 }

@@ -9,6 +9,7 @@
 mod attributes;
 #[cfg(feature = "proto")]
 pub mod csharp;
+pub mod derive;
 pub mod emit;
 pub mod event;
 mod formerly;

@@ -32,7 +32,12 @@ impl Audience {
 }
 
 /// Reads the attribute of a method.
-pub(crate) fn read(f: &ImplItemFn, only_reads: bool, is_plain: bool) -> syn::Result<Option<Audience>> {
+pub(crate) fn read(
+    f: &ImplItemFn,
+    only_reads: bool,
+    has_arguments: bool,
+    is_plain: bool,
+) -> syn::Result<Option<Audience>> {
     let mut marks = f.attrs.iter().filter(|a| a.path().is_ident("view"));
     let Some(mark) = marks.next() else { return Ok(None) };
     let mut audience = Audience::Owner;
@@ -49,7 +54,6 @@ pub(crate) fn read(f: &ImplItemFn, only_reads: bool, is_plain: bool) -> syn::Res
     if let Some(second) = marks.next() {
         return Err(Error::new_spanned(second, HOW));
     }
-    let has_arguments = f.sig.inputs.len() > 2;
     audience.check(only_reads, has_arguments, is_plain).map_err(|why| Error::new_spanned(mark, why))?;
     Ok(Some(audience))
 }
@@ -61,6 +65,7 @@ mod tests {
         for (marks, parameters, says) in [
             ("#[view]", "&mut self, c: &Ctx<Self>", "write `&self`"),
             ("#[view]", "&self, c: &Ctx<Self>, n: u8", "remove the arguments"),
+            ("#[view]", "&self, n: u8", "remove the arguments"),
             ("#[view] #[transaction]", "&self, c: &Ctx<Self>", "a second method"),
             ("#[view] #[view]", "&self, c: &Ctx<Self>", "write one #[view]"),
             ("#[view(room)]", "&self, c: &Ctx<Self>", "write one #[view]"),

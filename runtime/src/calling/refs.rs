@@ -55,8 +55,19 @@ impl<S: Hosted> Clone for GrainRef<S> {
 impl<S: Hosted> GrainRef<S> {
     #[inline]
     pub(crate) fn new(binding: Arc<Binding<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
-        let is_valid = binding.ty.is_ok() && key.kind() == <S as Service>::KEYS;
-        let key = if is_valid { Ok(key) } else { Err(no_such_grain(&binding, key)) };
+        Self::of(binding, Ok(key), origin)
+    }
+
+    #[inline]
+    pub(crate) fn of(
+        binding: Arc<Binding<S>>,
+        key: Result<Key, ErrorKind>,
+        origin: Option<Arc<Origin>>,
+    ) -> Self {
+        let key = key.map_err(PlatformError::new).and_then(|key| {
+            let is_valid = binding.ty.is_ok() && key.kind() == <S as Service>::KEYS;
+            if is_valid { Ok(key) } else { Err(no_such_grain(&binding, key)) }
+        });
         Self { binding, key, origin, limit: limits::DEFAULT_DEADLINE, is_apart: false, context: Vec::new() }
     }
 

@@ -113,6 +113,34 @@ impl<'a, G: Grain> Create<'a, G> {
     }
 }
 
+/// What `#[state]` can stand on. `#[derive(Grain)]` calls this.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be a #[state]",
+    note = "make the field a `Persistent<T>`, a `Table<K, V>` or a `PagedTable<K, V>`"
+)]
+pub trait StoredField {
+    /// Declares the field under this name.
+    fn declare<G: Grain>(c: &mut Create<'_, G>, store: &str, name: &'static str) -> Self;
+}
+
+impl<T: Storable> StoredField for Persistent<T> {
+    fn declare<G: Grain>(c: &mut Create<'_, G>, store: &str, name: &'static str) -> Self {
+        c.state_in(store, name)
+    }
+}
+
+impl<K: RowKey, V: RowValue> StoredField for Table<K, V> {
+    fn declare<G: Grain>(c: &mut Create<'_, G>, store: &str, name: &'static str) -> Self {
+        c.table_in(store, name)
+    }
+}
+
+impl<K: RowKey + Clone, V: RowValue + Clone> StoredField for PagedTable<K, V> {
+    fn declare<G: Grain>(c: &mut Create<'_, G>, store: &str, name: &'static str) -> Self {
+        c.paged_table_in(store, name)
+    }
+}
+
 fn new_slot(
     source: &dyn Source,
     store: &str,

@@ -18,6 +18,7 @@ use millet_commit::{Cause, Try, rules::fault::Fault};
 use millet_core::{
     BootTime, BoxFuture, CallError, Chain, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId,
     Sender, Service as _, SessionId,
+    callee::{Callee, KeyOf},
 };
 use millet_directory::NoId;
 
@@ -281,14 +282,18 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// A reference to another grain, for use in this turn: its calls inherit the turn's deadline and call chain. To keep
-    /// it in a field or in spawned work, call `.detached()`.
-    pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        self.reference::<S>(key.into()).into()
+    /// it in a field or in spawned work, call `.detached()`. With an invalid key, its calls fail with `BadKey`.
+    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+        self.reference::<S::Interface>(key.into_key()).into()
     }
 
     /// As [`get`](Self::get), for calls that end earlier than this turn's deadline.
-    pub fn get_with_deadline<S: Hosted>(&self, key: impl Into<Key>, deadline: Duration) -> S::Ref {
-        self.reference::<S>(key.into()).with_deadline(deadline).into()
+    pub fn get_with_deadline<S: Callee<Interface: Hosted>>(
+        &self,
+        key: impl KeyOf<S>,
+        deadline: Duration,
+    ) -> <S::Interface as Hosted>::Ref {
+        self.reference::<S::Interface>(key.into_key()).with_deadline(deadline).into()
     }
 
     /// Many grains of a type, for one call to each: `ctx.many::<S>(To::all()).each(|grain| async move { … })`.
@@ -303,7 +308,7 @@ impl<G: Grain> Ctx<G> {
     ///
     /// Cancel safety: as [`GrainRef::call`].
     pub async fn route<M: Routed>(&self, args: M::Args) -> Result<M::Res, CallError<M::Error>> {
-        routed::call::<M>(args, |key| self.reference(key)).await
+        routed::call::<M>(args, |key| self.reference(Ok(key))).await
     }
 
     /// A handle for work outside the turn: it calls grains by name, reads the clock and waits for sessions to end.
@@ -314,8 +319,9 @@ impl<G: Grain> Ctx<G> {
         Detached { deps: self.act.host.deps.clone(), from: Some((sender, Arc::downgrade(&fence))) }
     }
 
-    fn reference<S: Hosted>(&self, key: Key) -> GrainRef<S> {
-        GrainRef::new(self.act.host.deps.binding::<S>(), key, Some(self.origin().clone()))
+    #[inline]
+    fn reference<S: Hosted>(&self, key: Result<Key, ErrorKind>) -> GrainRef<S> {
+        GrainRef::of(self.act.host.deps.binding::<S>(), key, Some(self.origin().clone()))
     }
 
     /// Whether this turn is the call of a reminder, whose context holds nothing else.

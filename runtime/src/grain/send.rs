@@ -7,7 +7,11 @@ use std::{
 
 use bytes::Bytes;
 use millet_commit::inbox::Message;
-use millet_core::{ErrorKind, GrainId, Key, Method, PlatformError, store::MessageId};
+use millet_core::{
+    ErrorKind, GrainId, Key, Method, PlatformError,
+    callee::{Callee, KeyOf},
+    store::MessageId,
+};
 
 use super::ctx::Note;
 use crate::{Ctx, Grain, Hosted, calling::rings::millis};
@@ -75,29 +79,48 @@ impl<G: Grain> Ctx<G> {
         self.act.active();
     }
 
-    /// Sends to a grain: `ctx.send::<MailService>(player).deliver(gift)?`. The message is stored with this turn's commit,
+    /// Sends to a grain: `ctx.send::<Mail>(player).deliver(gift)?`. The message is stored with this turn's commit,
     /// and its turn takes effect exactly once, after this grain's earlier sends to it. Nobody gets its answer.
-    pub fn send<S: Receiver>(&self, key: impl Into<Key>) -> S::Sender<'_> {
+    pub fn send<S: Callee<Interface: Receiver>>(
+        &self,
+        key: impl KeyOf<S>,
+    ) -> <S::Interface as Receiver>::Sender<'_> {
         self.send_at::<S>(key, SystemTime::UNIX_EPOCH)
     }
 
     /// As [`send`](Self::send), for a message that waits so long. Messages with a time run in the order of their times.
-    pub fn send_after<S: Receiver>(&self, key: impl Into<Key>, delay: Duration) -> S::Sender<'_> {
-        self.sending(key.into(), self.act.host.deps.clock.wall_ms().saturating_add(millis(delay))).into()
+    pub fn send_after<S: Callee<Interface: Receiver>>(
+        &self,
+        key: impl KeyOf<S>,
+        delay: Duration,
+    ) -> <S::Interface as Receiver>::Sender<'_> {
+        self.sending::<S::Interface>(
+            key.into_key(),
+            self.act.host.deps.clock.wall_ms().saturating_add(millis(delay)),
+        )
+        .into()
     }
 
     /// As [`send_after`](Self::send_after), with a time of the receiver's wall clock.
-    pub fn send_at<S: Receiver>(&self, key: impl Into<Key>, time: SystemTime) -> S::Sender<'_> {
-        self.sending(key.into(), time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)).into()
+    pub fn send_at<S: Callee<Interface: Receiver>>(
+        &self,
+        key: impl KeyOf<S>,
+        time: SystemTime,
+    ) -> <S::Interface as Receiver>::Sender<'_> {
+        self.sending::<S::Interface>(
+            key.into_key(),
+            time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
+        )
+        .into()
     }
 
-    fn sending<S: Hosted>(&self, key: Key, due_ms: u64) -> Sending<'_, S> {
-        let to = match key.kind() == S::KEYS {
+    fn sending<S: Hosted>(&self, key: Result<Key, ErrorKind>, due_ms: u64) -> Sending<'_, S> {
+        let to = key.and_then(|key| match key.kind() == S::KEYS {
             true => self.act.host.deps.binding::<S>().ty.clone().map(|ty| GrainId::new(ty, key)),
             false => Err(ErrorKind::BadKey {
                 why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
             }),
-        };
+        });
         Sending { turn: self, to, due_ms: due_ms.min(MessageId::NEVER_MS - 1), _service: PhantomData }
     }
 }

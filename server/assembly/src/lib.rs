@@ -61,6 +61,20 @@ pub use millet_runtime::states;
 // Not in the prelude, where they would clash with a `Table` that a program imports with `*`.
 pub use millet_runtime::{PagedTable, RowKey, RowValue, Table};
 
+/// What `millet::all` adds to the prelude with a node.
+pub mod all {
+    pub use millet_macros::Grain;
+
+    pub use crate::{
+        NodeBuilder, PagedTable, Table,
+        callers::CallerCtx,
+        confirmed::ConfirmedPush,
+        counters::CounterCtx,
+        data::DataCtx,
+        topics::{TopicCtx, Topics},
+    };
+}
+
 /// The part of `millet::prelude` that needs a node.
 pub mod prelude {
     pub use millet_runtime::{

@@ -22,7 +22,10 @@ use std::{
 pub use crashes::{CrashFailure, Crashes, Trial};
 pub use fault::{CrashAt, StoreFault, Writes, grain_id};
 use millet_config::Config;
-use millet_core::{Key, store::StateStore};
+use millet_core::{
+    callee::{Callee, KeyOf},
+    store::StateStore,
+};
 pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
@@ -197,7 +200,7 @@ impl Cluster {
     }
 
     /// The number of the node on which a grain is active, if it is.
-    pub async fn node_of<S: Hosted>(&self, key: impl Into<Key>) -> Option<usize> {
+    pub async fn node_of<S: Callee>(&self, key: impl KeyOf<S>) -> Option<usize> {
         let grain = grain_id::<S>(key);
         for number in 0..self.nodes.len() {
             if self.is_running(number)
@@ -225,7 +228,7 @@ impl Cluster {
     /// # Panics
     /// If no node runs.
     #[track_caller]
-    pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
+    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
         self.running().next().expect("no node runs; add one").get::<S>(key)
     }
 

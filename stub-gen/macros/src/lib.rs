@@ -1,4 +1,4 @@
-//! The attributes `#[grain]` and `#[event]`: thin doors to `millet_stub_gen`.
+//! The attributes `#[grain]` and `#[event]`, and `#[derive(Grain)]`: thin doors to `millet_stub_gen`.
 
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
@@ -27,6 +27,8 @@ use proc_macro::TokenStream;
 /// `&mut self` method lets clients retry it. `#[outside]` lets callers outside the cluster call a method once the
 /// cluster is secured; without it only grains may.
 ///
+/// A method that needs its context takes `ctx: &Ctx<Self>` as its second parameter.
+///
 /// Arguments travel by name. An unknown one is skipped, and a missing one takes its type's default. A call with both
 /// is refused, so give a renamed parameter its old name: `#[formerly(coins)] gold: u64`.
 ///
@@ -53,6 +55,27 @@ use proc_macro::TokenStream;
 #[proc_macro_attribute]
 pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
     millet_stub_gen::grain::expand(attribute.into(), item.into()).into()
+}
+
+/// Implements `Grain` for a struct. Each field has at most one attribute, and starts as its `Default` without one:
+///
+/// - `#[state("name")]`: a `Persistent`, `Table` or `PagedTable`, stored under this name. `store = "other"` and
+///   `formerly = "first_name"` may follow. Any other word calls that method of the field's type:
+///   `#[state("place", secret, write_behind(SECOND))]`.
+/// - `#[resource]`: an `Arc` of what the node's builder was given with `.resource(…)`.
+/// - `#[init(value)]`: starts as this expression.
+///
+/// `#[grain(…)]` below the derive takes:
+///
+/// - `options = GrainOptions::sharded(64)`;
+/// - `activate = Self::start` and `deactivate = Self::stop`: methods with the signatures of those hooks;
+/// - `service = pb::Player`, for a grain that implements a contract;
+/// - `crate = some::path`, where `millet` is re-exported.
+///
+/// Write `impl Grain` by hand for `migrates!`, for fields that depend on the key, and for states in nested structs.
+#[proc_macro_derive(Grain, attributes(grain, state, resource, init))]
+pub fn derive_grain(item: TokenStream) -> TokenStream {
+    millet_stub_gen::derive::expand(item.into()).into()
 }
 
 /// Makes a struct or an enum an event: grains can push it to users and publish it in rooms.

@@ -10,17 +10,45 @@ use super::{
     commits, deprecated, docs, method_type,
     returns::{self, error_type, result_type},
 };
-use crate::ir::{Args, Host, Method, method_id};
+use crate::ir::{Args, Host, KeyKind, Method, method_id};
 use crate::marks::Transaction;
 
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let allow = allow();
     let parts = [grain_trait(i), message(i), reference(i)];
-    let hosting = [hosted(i), hosted_methods(i), dispatch(i), commits::sender(i)];
+    let hosting = [hosted(i), hosted_methods(i), dispatch(i), commits::sender(i), callee(i)];
     quote! {
         #(#parts)*
         #allow
         const _: () = { #(#hosting)* };
+    }
+}
+
+/// Says which keys `get` and `send` take, and lets them name the struct of a `#[grain]` block.
+fn callee(i: &Whole<'_>) -> TokenStream {
+    let (root, marker) = (&i.root, &i.marker);
+    let module = quote!(#root::rt::callee);
+    let text_keyed =
+        |ty: &syn::Ident| matches!(i.keys, KeyKind::Text).then(|| quote!(impl #module::TextKeyed for #ty {}));
+    let of_service = text_keyed(marker);
+    let Host::Type(name) = &i.host else { return quote!(#of_service) };
+    let takes = |key: TokenStream| {
+        quote! {
+            impl #module::KeyOf<#name> for #key {
+                #[inline(always)]
+                fn into_key(self) -> ::core::result::Result<#root::rt::Key, #root::rt::ErrorKind> {
+                    ::core::result::Result::Ok(::core::convert::From::from(self))
+                }
+            }
+        }
+    };
+    let own_kind = text_keyed(name).unwrap_or_else(|| takes(quote!(::core::primitive::u64)));
+    let any_kind = takes(quote!(#root::rt::Key));
+    quote! {
+        impl #module::Callee for #name { type Interface = #marker; }
+        #of_service
+        #own_kind
+        #any_kind
     }
 }
 
@@ -182,7 +210,9 @@ fn arm(i: &Whole<'_>, m: &Method, is_shared: bool) -> TokenStream {
     let call = match (&i.host, &m.args) {
         (Host::Type(name), Args::Fields(fields)) => {
             let names = fields.iter().map(|(n, _)| n);
-            quote!(#name::#function(g, ctx, #(args.#names),*).await)
+            let omits_context = i.details.signatures.get(&m.name).is_some_and(|it| !it.takes_context);
+            let ctx = (!omits_context).then(|| quote!(ctx,));
+            quote!(#name::#function(g, #ctx #(args.#names),*).await)
         }
         (Host::Trait(name), _) => quote!(<__G as #name>::#function(g, ctx, args).await),
         (Host::Type(name), Args::Message(_)) => quote!(#name::#function(g, ctx, args).await),

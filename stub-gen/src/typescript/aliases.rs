@@ -26,7 +26,11 @@ impl<'a> Scoped<'a> {
         let is_foreign = |path: &FullPath, names: &[&str]| {
             !items.types.contains_key(path) && path.last().is_some_and(|last| names.contains(&last.as_str()))
         };
-        let (_, sides) = self.expand(items).filter(|(path, _)| is_foreign(path, &["Result"]))?;
+        let (path, sides) =
+            self.expand(items).filter(|(path, _)| is_foreign(path, &["Result", "CallResult"]))?;
+        if is_foreign(&path, &["CallResult"]) {
+            return sides.first().cloned();
+        }
         let [ok, error] = &sides[..] else { return None };
         let passes =
             error.expand(items).is_some_and(|(path, _)| is_foreign(&path, &["CallError", "PlatformError"]));

@@ -128,7 +128,12 @@ mod tests {
         let proto = r#"syntax = "proto3"; import "millet/options.proto"; message Map {}
             service Arena { rpc Field(Map) returns (Map) {
                 option idempotency_level = NO_SIDE_EFFECTS; option (millet.room_view) = "{key}"; } }"#;
-        for (file, text, view) in [("a.rs", rust, "gold: number"), ("a.proto", proto, "Field: Map")] {
+        let short = r#"#[millet::grain(name = "Hero")] impl Hero { #[view] async fn gold(&self) -> CallResult<u32> {} }"#;
+        for (file, text, view) in [
+            ("a.rs", rust, "gold: number"),
+            ("b.rs", short, "gold: number"),
+            ("a.proto", proto, "Field: Map"),
+        ] {
             std::fs::write(dir.path().join(file), text).expect("written");
             let module = super::generate(&[dir.path().join(file)], &[""; 0]).expect("generated");
             assert_eq!((module.routes, module.views), (0, 1));

@@ -1153,4 +1153,5 @@ const _: () = {
     impl ::millet::rt::Receiver for Echo {
         type Sender<'a> = __EchoSender<'a>;
     }
+    impl ::millet::rt::callee::TextKeyed for Echo {}
 };

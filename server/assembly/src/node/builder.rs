@@ -1,6 +1,7 @@
 //! Collects a node's grains and settings, and starts it.
 
 mod deploys;
+mod program;
 
 use std::{any::TypeId, path::Path, sync::Arc, time::SystemTime};
 
@@ -24,6 +25,8 @@ use crate::adapters::launcher::Launcher;
 #[derive(Default)]
 pub struct NodeBuilder {
     config: Config,
+    /// Whether the program has given `config`.
+    has_config: bool,
     /// Whether the program is to make the cluster; `None`: it has no way to say so.
     init: Option<bool>,
     plan: Plan,
@@ -191,14 +194,13 @@ impl NodeBuilder {
     /// Uses these settings.
     #[must_use]
     pub fn config(mut self, config: Config) -> Self {
-        self.config = config;
+        (self.config, self.has_config) = (config, true);
         self
     }
 
     /// Reads settings from a TOML file and the environment.
-    pub fn config_file(mut self, path: impl AsRef<Path>) -> Result<Self, StartError> {
-        self.config = Config::load(path.as_ref())?;
-        Ok(self)
+    pub fn config_file(self, path: impl AsRef<Path>) -> Result<Self, StartError> {
+        Ok(self.config(Config::load(path.as_ref())?))
     }
 
     /// Keeps metadata and state in memory, opens no port and writes no file: for tests and samples. With the role

@@ -50,7 +50,11 @@ pub use files::DataFile;
 pub use health::waits_for;
 pub use leave::Departure;
 use millet_config::Config;
-use millet_core::{CallError, Caller, Key, NodeId, store::Database};
+use millet_core::{
+    CallError, Caller, NodeId,
+    callee::{Callee, KeyOf},
+    store::Database,
+};
 use millet_directory::Directory;
 use millet_edge_grains::{RoomHandle, UserHandle};
 pub use millet_listen::{Addresses, Signs};
@@ -107,7 +111,7 @@ impl Node {
     }
 
     /// A typed reference to a grain, wherever it lives.
-    pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
+    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
         self.runtime.get::<S>(key)
     }
 

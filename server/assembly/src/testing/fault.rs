@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millet_core::{
-    GrainId, GrainType, Key, Service,
+    GrainId, GrainType, Service,
+    callee::{Callee, KeyOf},
     store::{Part, StoreError},
 };
 
@@ -73,7 +74,7 @@ impl Writes {
     }
 
     /// Those that change or check a state of this grain.
-    pub fn of<S: Service>(key: impl Into<Key>) -> Self {
+    pub fn of<S: Callee>(key: impl KeyOf<S>) -> Self {
         Self::of_grains([grain_id::<S>(key)])
     }
 
@@ -127,9 +128,9 @@ impl Writes {
 /// # Panics
 /// If the type has no such key, or a name that no node would host.
 #[track_caller]
-pub fn grain_id<S: Service>(key: impl Into<Key>) -> GrainId {
-    let ty = GrainType::of_service(S::NAME).expect("the grain type has a valid name");
-    let key = key.into();
-    assert!(key.kind() == S::KEYS, "{ty} has keys of kind {:?}, not {key}", S::KEYS);
+pub fn grain_id<S: Callee>(key: impl KeyOf<S>) -> GrainId {
+    let ty = GrainType::of_service(S::Interface::NAME).expect("the grain type has a valid name");
+    let key = key.into_key().expect("the text is a valid key");
+    assert!(key.kind() == S::Interface::KEYS, "{ty} has keys of kind {:?}, not {key}", S::Interface::KEYS);
     GrainId::new(ty, key)
 }

@@ -14,6 +14,7 @@ mod live;
 mod passing;
 mod proto;
 mod renames;
+mod short;
 mod streams;
 mod streams_outside;
 mod types;

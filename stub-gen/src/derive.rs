@@ -1,0 +1,251 @@
+//! `#[derive(Grain)]`: writes `impl Grain` from the attributes of a struct and its fields.
+//!
+//! Each `#[state]` field is both declared and visited, so none can be forgotten. The macro crate documents the attributes.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{ToTokens as _, format_ident, quote, quote_spanned};
+use syn::{
+    Attribute, Data, DeriveInput, Error, Expr, Field, Ident, LitStr, Meta, Path, PathArguments, Token, Type,
+    parse::{Parse, ParseStream},
+    parse_quote,
+    spanned::Spanned as _,
+};
+
+/// Expands the derive; an error becomes a compiler error that names the fix.
+pub fn expand(item: TokenStream) -> TokenStream {
+    try_expand(item).unwrap_or_else(Error::into_compile_error)
+}
+
+fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
+    let DeriveInput { attrs, ident: name, generics, data, .. } = syn::parse2(item)?;
+    let (Data::Struct(data), true) = (data, generics.params.is_empty()) else {
+        return Err(Error::new(
+            name.span(),
+            "this derive needs a struct without generics; write `impl Grain`",
+        ));
+    };
+    let settings = Settings::read(&attrs)?;
+    let root = settings.root.clone().unwrap_or_else(|| parse_quote!(::millet));
+    let service = settings.service.clone().unwrap_or_else(|| format_ident!("{}Service", name).into());
+    // Users' expressions cannot name it, so they cannot declare a state that is not visited.
+    let create = Ident::new("_create", Span::mixed_site());
+    let (mut values, mut states, mut names) = (Vec::new(), Vec::new(), Vec::new());
+    for (field, member) in data.fields.iter().zip(data.fields.members()) {
+        let value = match Source::read(field)? {
+            Source::State(state) => {
+                state.claim_names(&mut names)?;
+                states.push(member.clone());
+                state.declare(&root, &field.ty, &create)
+            }
+            Source::Resource => quote_spanned!(field.ty.span()=> #create.resource()),
+            Source::Value(value) => value,
+        };
+        values.push(quote!(#member: #value));
+    }
+    let methods = settings.methods(&root);
+    Ok(quote! {
+        #[automatically_derived]
+        impl #root::rt::Grain for #name {
+            type Service = #service;
+            fn create(#create: &mut #root::rt::Create<'_, Self>) -> Self {
+                Self { #(#values),* }
+            }
+            fn persist(&mut self, _states: &mut #root::rt::runtime::Persist<'_>) {
+                #(_states.visit_field(#root::rt::runtime::StateOrTable::as_state_or_table(&mut self.#states));)*
+            }
+            #methods
+        }
+    })
+}
+
+/// What `#[grain(…)]` on the struct says.
+#[derive(Default)]
+struct Settings {
+    options: Option<Expr>,
+    service: Option<Path>,
+    activate: Option<Path>,
+    deactivate: Option<Path>,
+    root: Option<Path>,
+}
+
+impl Settings {
+    fn read(attributes: &[Attribute]) -> syn::Result<Self> {
+        const HOW: &str = "a struct takes `options`, `service`, `activate`, `deactivate` and `crate`; \
+                           `name` and `key` go on its impl block";
+        if let Some(stray) = attributes.iter().find(|a| is_for_fields(a)) {
+            return Err(Error::new_spanned(stray, "put this attribute on a field"));
+        }
+        let mut all = Self::default();
+        for attribute in attributes.iter().filter(|a| a.path().is_ident("grain")) {
+            attribute.parse_nested_meta(|meta| match meta.path.to_token_stream().to_string().as_str() {
+                "options" => set(&mut all.options, meta.input),
+                "service" => set(&mut all.service, meta.input),
+                "activate" => set(&mut all.activate, meta.input),
+                "deactivate" => set(&mut all.deactivate, meta.input),
+                "crate" => set(&mut all.root, meta.input),
+                _ => Err(meta.error(HOW)),
+            })?;
+        }
+        Ok(all)
+    }
+
+    fn methods(&self, root: &Path) -> TokenStream {
+        let (options, activate, deactivate) =
+            (self.options.iter(), self.activate.iter(), self.deactivate.iter());
+        quote! {
+            #(fn options() -> #root::rt::runtime::GrainOptions { #options })*
+            #(async fn activate(&mut self, ctx: &#root::rt::Ctx<Self>) -> ::core::result::Result<(), ::std::string::String> {
+                #activate(self, ctx).await
+            })*
+            #(async fn deactivate(&mut self, ctx: &#root::rt::Ctx<Self>, why: #root::rt::runtime::EndReason) {
+                #deactivate(self, ctx, why).await
+            })*
+        }
+    }
+}
+
+/// Reads `= value`.
+fn set<T: Parse>(setting: &mut Option<T>, input: ParseStream<'_>) -> syn::Result<()> {
+    if setting.is_some() {
+        return Err(input.error("this setting is given twice; remove one"));
+    }
+    input.parse::<Token![=]>()?;
+    *setting = Some(input.parse()?);
+    Ok(())
+}
+
+fn is_for_fields(attribute: &Attribute) -> bool {
+    ["state", "resource", "init"].iter().any(|name| attribute.path().is_ident(name))
+}
+
+/// Where a field's first value comes from.
+enum Source {
+    State(State),
+    Resource,
+    Value(TokenStream),
+}
+
+impl Source {
+    fn read(field: &Field) -> syn::Result<Self> {
+        const HOW: &str = "a field takes one of #[state(\"name\")], #[resource] and #[init(value)]";
+        let ours: Vec<_> =
+            field.attrs.iter().filter(|a| is_for_fields(a) || a.path().is_ident("grain")).collect();
+        match ours[..] {
+            [] if looks_stored(&field.ty) => {
+                Err(Error::new_spanned(&field.ty, "this field needs its stored name: add #[state(\"name\")]"))
+            }
+            [] => Ok(Self::Value(quote_spanned!(field.ty.span()=> ::core::default::Default::default()))),
+            [one] => match &one.meta {
+                Meta::List(list) if list.path.is_ident("state") => list.parse_args().map(Self::State),
+                Meta::List(list) if list.path.is_ident("init") => {
+                    Ok(Self::Value(list.parse_args::<Expr>()?.into_token_stream()))
+                }
+                Meta::Path(path) if path.is_ident("resource") => Ok(Self::Resource),
+                _ => Err(Error::new_spanned(one, HOW)),
+            },
+            [_, second, ..] => Err(Error::new_spanned(second, HOW)),
+        }
+    }
+}
+
+/// Only improves the message. Behind an alias the compiler refuses the field, because no state has a `Default`.
+fn looks_stored(ty: &Type) -> bool {
+    let Type::Path(ty) = ty else { return false };
+    ty.path.segments.last().is_some_and(|last| {
+        let PathArguments::AngleBracketed(list) = &last.arguments else { return false };
+        matches!(
+            (last.ident.to_string().as_str(), list.args.len()),
+            ("Persistent", 1) | ("Table" | "PagedTable", 2)
+        )
+    })
+}
+
+/// What `#[state(…)]` says.
+struct State {
+    name: LitStr,
+    store: Option<LitStr>,
+    formerly: Option<LitStr>,
+    /// Calls of the field's own methods, such as `.secret()`.
+    calls: TokenStream,
+}
+
+impl Parse for State {
+    fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
+        let name = input
+            .parse::<LitStr>()
+            .map_err(|e| Error::new(e.span(), "begin with the stored name: #[state(\"name\")]"))?;
+        let mut state = Self { name, store: None, formerly: None, calls: TokenStream::new() };
+        while !input.is_empty() {
+            input.parse::<Token![,]>()?;
+            if input.is_empty() {
+                break;
+            }
+            let word: Ident = input.parse()?;
+            if word == "store" {
+                set(&mut state.store, input)?;
+            } else if word == "formerly" {
+                set(&mut state.formerly, input)?;
+            } else if input.peek(Token![=]) {
+                let why = format!("only `store` and `formerly` take `=`; write `{word}(…)`");
+                return Err(Error::new(word.span(), why));
+            } else if input.peek(syn::token::Paren) {
+                let arguments: proc_macro2::TokenTree = input.parse()?;
+                state.calls.extend(quote!(.#word #arguments));
+            } else {
+                state.calls.extend(quote!(.#word()));
+            }
+        }
+        Ok(state)
+    }
+}
+
+impl State {
+    /// `taken` has the store and the name of each earlier state.
+    fn claim_names(&self, taken: &mut Vec<(String, String)>) -> syn::Result<()> {
+        for name in self.formerly.iter().chain([&self.name]) {
+            let claim = (self.store(), name.value());
+            if taken.contains(&claim) {
+                return Err(Error::new(
+                    name.span(),
+                    "this name is in use; give each state a name of its own",
+                ));
+            }
+            taken.push(claim);
+        }
+        Ok(())
+    }
+
+    fn store(&self) -> String {
+        self.store.as_ref().map_or_else(|| "default".to_owned(), LitStr::value)
+    }
+
+    fn declare(&self, root: &Path, ty: &Type, create: &Ident) -> TokenStream {
+        let (name, store, formerly, calls) = (&self.name, self.store(), self.formerly.iter(), &self.calls);
+        quote!(<#ty as #root::rt::runtime::StoredField>::declare(#create #(.formerly(#formerly))*, #store, #name) #calls)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_misuse_of_the_derive_names_its_fix() {
+        for (item, says) in [
+            ("enum G {}", "write `impl Grain`"),
+            ("struct G<T>(T);", "write `impl Grain`"),
+            ("struct G(millet::Table<u8, u8>);", "needs its stored name"),
+            ("struct G(#[state] P);", "takes one of"),
+            ("struct G(#[resource] #[init(1)] P);", "takes one of"),
+            ("struct G(#[grain(options = a)] P);", "takes one of"),
+            ("struct G(#[state(secret)] P);", "begin with the stored name"),
+            (r#"struct G(#[state("a", write_behind = D)] P);"#, "write `write_behind(…)`"),
+            (r#"struct G(#[state("a")] P, #[state("a")] P);"#, "is in use"),
+            (r#"struct G(#[state("a")] P, #[state("b", formerly = "a")] P);"#, "is in use"),
+            (r#"#[state("a")] struct G;"#, "on a field"),
+            (r#"#[grain(name = "G")] struct G;"#, "on its impl block"),
+            ("#[grain(options = a, options = b)] struct G;", "given twice"),
+        ] {
+            let error = super::try_expand(item.parse().unwrap()).expect_err(item).to_string();
+            assert!(error.contains(says), "{item}: {error}");
+        }
+    }
+}
