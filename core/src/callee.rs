@@ -7,16 +7,16 @@ use crate::{ErrorKind, Key, Service};
     message = "`{Self}` names no grain type",
     note = "name a struct that has a #[millet::grain] block, or the service of a contract"
 )]
-pub trait Callee {
+pub trait Addressable {
     /// The service that is called.
     type Interface: Service;
 }
 
-impl<S: Service> Callee for S {
+impl<S: Service> Addressable for S {
     type Interface = S;
 }
 
-/// A [`Callee`] whose keys are texts.
+/// An [`Addressable`] whose keys are texts.
 #[diagnostic::on_unimplemented(message = "`{Self}` has no text keys", note = "pass a `u64` or a `Key`")]
 pub trait TextKeyed {}
 
@@ -27,7 +27,7 @@ pub trait TextKeyed {}
     message = "`{Self}` is not a key of `{G}`",
     note = "with `key = text` pass a `&str` or a `String`; with `key = int` pass a `u64`"
 )]
-pub trait KeyOf<G> {
+pub trait IntoKey<G> {
     /// Converts it.
     ///
     /// # Errors
@@ -36,32 +36,32 @@ pub trait KeyOf<G> {
 }
 
 #[diagnostic::do_not_recommend]
-impl<S: Service, K: Into<Key>> KeyOf<S> for K {
+impl<S: Service, K: Into<Key>> IntoKey<S> for K {
     #[inline(always)]
     fn into_key(self) -> Result<Key, ErrorKind> {
         Ok(self.into())
     }
 }
 
-impl<G> KeyOf<G> for &Key {
+impl<G> IntoKey<G> for &Key {
     fn into_key(self) -> Result<Key, ErrorKind> {
         Ok(self.clone())
     }
 }
 
-impl<G: TextKeyed> KeyOf<G> for &str {
+impl<G: TextKeyed> IntoKey<G> for &str {
     fn into_key(self) -> Result<Key, ErrorKind> {
         Key::text(self)
     }
 }
 
-impl<G: TextKeyed> KeyOf<G> for &String {
+impl<G: TextKeyed> IntoKey<G> for &String {
     fn into_key(self) -> Result<Key, ErrorKind> {
         Key::text(self)
     }
 }
 
-impl<G: TextKeyed> KeyOf<G> for String {
+impl<G: TextKeyed> IntoKey<G> for String {
     fn into_key(self) -> Result<Key, ErrorKind> {
         Key::text(&self)
     }

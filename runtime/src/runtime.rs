@@ -7,7 +7,7 @@ use millet_commit::{Active, Neighbours};
 use millet_core::{
     BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, NodeId,
     Outcome, ServiceInfo, SessionId, ShardId,
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
     labels::Labels,
     limits,
     model::Ownership,
@@ -59,7 +59,10 @@ pub struct Runtime {
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     #[inline]
-    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+    pub fn get<S: Addressable<Interface: Hosted>>(
+        &self,
+        key: impl IntoKey<S>,
+    ) -> <S::Interface as Hosted>::Ref {
         GrainRef::<S::Interface>::of(self.binding(), key.into_key(), None).into()
     }
 

@@ -18,7 +18,7 @@ use millet_commit::{Cause, Try, rules::fault::Fault};
 use millet_core::{
     BootTime, BoxFuture, CallError, Chain, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId,
     Sender, Service as _, SessionId,
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
 };
 use millet_directory::NoId;
 
@@ -283,14 +283,17 @@ impl<G: Grain> Ctx<G> {
 
     /// A reference to another grain, for use in this turn: its calls inherit the turn's deadline and call chain. To keep
     /// it in a field or in spawned work, call `.detached()`. With an invalid key, its calls fail with `BadKey`.
-    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+    pub fn get<S: Addressable<Interface: Hosted>>(
+        &self,
+        key: impl IntoKey<S>,
+    ) -> <S::Interface as Hosted>::Ref {
         self.reference::<S::Interface>(key.into_key()).into()
     }
 
     /// As [`get`](Self::get), for calls that end earlier than this turn's deadline.
-    pub fn get_with_deadline<S: Callee<Interface: Hosted>>(
+    pub fn get_with_deadline<S: Addressable<Interface: Hosted>>(
         &self,
-        key: impl KeyOf<S>,
+        key: impl IntoKey<S>,
         deadline: Duration,
     ) -> <S::Interface as Hosted>::Ref {
         self.reference::<S::Interface>(key.into_key()).with_deadline(deadline).into()

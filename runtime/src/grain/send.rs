@@ -9,7 +9,7 @@ use bytes::Bytes;
 use millet_commit::inbox::Message;
 use millet_core::{
     ErrorKind, GrainId, Key, Method, PlatformError,
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
     store::MessageId,
 };
 
@@ -81,17 +81,17 @@ impl<G: Grain> Ctx<G> {
 
     /// Sends to a grain: `ctx.send::<Mail>(player).deliver(gift)?`. The message is stored with this turn's commit,
     /// and its turn takes effect exactly once, after this grain's earlier sends to it. Nobody gets its answer.
-    pub fn send<S: Callee<Interface: Receiver>>(
+    pub fn send<S: Addressable<Interface: Receiver>>(
         &self,
-        key: impl KeyOf<S>,
+        key: impl IntoKey<S>,
     ) -> <S::Interface as Receiver>::Sender<'_> {
         self.send_at::<S>(key, SystemTime::UNIX_EPOCH)
     }
 
     /// As [`send`](Self::send), for a message that waits so long. Messages with a time run in the order of their times.
-    pub fn send_after<S: Callee<Interface: Receiver>>(
+    pub fn send_after<S: Addressable<Interface: Receiver>>(
         &self,
-        key: impl KeyOf<S>,
+        key: impl IntoKey<S>,
         delay: Duration,
     ) -> <S::Interface as Receiver>::Sender<'_> {
         self.sending::<S::Interface>(
@@ -102,9 +102,9 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// As [`send_after`](Self::send_after), with a time of the receiver's wall clock.
-    pub fn send_at<S: Callee<Interface: Receiver>>(
+    pub fn send_at<S: Addressable<Interface: Receiver>>(
         &self,
-        key: impl KeyOf<S>,
+        key: impl IntoKey<S>,
         time: SystemTime,
     ) -> <S::Interface as Receiver>::Sender<'_> {
         self.sending::<S::Interface>(

@@ -320,16 +320,10 @@ impl Persist<'_> {
 }
 
 /// Writes [`Grain::persist`](crate::Grain::persist): name every [`Persistent`] and every table of the grain, inside
-/// its `impl Grain`.
+/// its `impl Grain`. `#[derive(Grain)]` does this by itself.
 ///
 /// ```
-/// impl Grain for Greeter {
-///     type Service = GreeterService;
-///     fn create(c: &mut Create<'_, Self>) -> Self {
-///         Self { count: c.state("count") }
-///     }
-///     millet::states!(count);
-/// }
+/// millet::states!(balance, notes, log, seen);
 /// ```
 #[macro_export]
 macro_rules! states {

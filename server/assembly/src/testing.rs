@@ -23,7 +23,7 @@ pub use crashes::{CrashFailure, Crashes, Trial};
 pub use fault::{CrashAt, StoreFault, Writes, grain_id};
 use millet_config::Config;
 use millet_core::{
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
     store::StateStore,
 };
 pub use millet_edge::bot::{Failure, Heard};
@@ -200,7 +200,7 @@ impl Cluster {
     }
 
     /// The number of the node on which a grain is active, if it is.
-    pub async fn node_of<S: Callee>(&self, key: impl KeyOf<S>) -> Option<usize> {
+    pub async fn node_of<S: Addressable>(&self, key: impl IntoKey<S>) -> Option<usize> {
         let grain = grain_id::<S>(key);
         for number in 0..self.nodes.len() {
             if self.is_running(number)
@@ -228,7 +228,10 @@ impl Cluster {
     /// # Panics
     /// If no node runs.
     #[track_caller]
-    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+    pub fn get<S: Addressable<Interface: Hosted>>(
+        &self,
+        key: impl IntoKey<S>,
+    ) -> <S::Interface as Hosted>::Ref {
         self.running().next().expect("no node runs; add one").get::<S>(key)
     }
 

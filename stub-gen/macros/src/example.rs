@@ -2,23 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use millet::prelude::*;
+use millet::all::*;
 
+#[derive(Grain)]
 pub struct Rank {
+    #[state("best")]
     best: Persistent<BTreeMap<u64, i64>>,
-}
-
-impl Grain for Rank {
-    type Service = RankService; // generated
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { best: c.state("best") }
-    }
-    millet::states!(best);
 }
 
 #[millet::grain(name = "realm.Rank", key = text)]
 impl Rank {
-    async fn report(&mut self, _ctx: &Ctx<Self>, who: u64, score: i64) -> i64 {
+    async fn report(&mut self, who: u64, score: i64) -> i64 {
         let best = self.best.entry(who).or_insert(score);
         *best = score.max(*best);
         *best
@@ -26,5 +20,5 @@ impl Rank {
 }
 
 pub async fn report_a_score(node: &Node) -> Result<i64, Box<dyn std::error::Error>> {
-    Ok(node.get::<RankService>(Key::text("gold")?).report(7, 12).await?)
+    Ok(node.get::<Rank>("gold").report(7, 12).await?)
 }

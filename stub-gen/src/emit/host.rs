@@ -34,7 +34,7 @@ fn callee(i: &Whole<'_>) -> TokenStream {
     let Host::Type(name) = &i.host else { return quote!(#of_service) };
     let takes = |key: TokenStream| {
         quote! {
-            impl #module::KeyOf<#name> for #key {
+            impl #module::IntoKey<#name> for #key {
                 #[inline(always)]
                 fn into_key(self) -> ::core::result::Result<#root::rt::Key, #root::rt::ErrorKind> {
                     ::core::result::Result::Ok(::core::convert::From::from(self))
@@ -45,7 +45,7 @@ fn callee(i: &Whole<'_>) -> TokenStream {
     let own_kind = text_keyed(name).unwrap_or_else(|| takes(quote!(::core::primitive::u64)));
     let any_kind = takes(quote!(#root::rt::Key));
     quote! {
-        impl #module::Callee for #name { type Interface = #marker; }
+        impl #module::Addressable for #name { type Interface = #marker; }
         #of_service
         #own_kind
         #any_kind

@@ -52,7 +52,7 @@ pub use leave::Departure;
 use millet_config::Config;
 use millet_core::{
     CallError, Caller, NodeId,
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
     store::Database,
 };
 use millet_directory::Directory;
@@ -111,7 +111,10 @@ impl Node {
     }
 
     /// A typed reference to a grain, wherever it lives.
-    pub fn get<S: Callee<Interface: Hosted>>(&self, key: impl KeyOf<S>) -> <S::Interface as Hosted>::Ref {
+    pub fn get<S: Addressable<Interface: Hosted>>(
+        &self,
+        key: impl IntoKey<S>,
+    ) -> <S::Interface as Hosted>::Ref {
         self.runtime.get::<S>(key)
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet_core::{
     GrainId, GrainType, Service,
-    callee::{Callee, KeyOf},
+    callee::{Addressable, IntoKey},
     store::{Part, StoreError},
 };
 
@@ -74,7 +74,7 @@ impl Writes {
     }
 
     /// Those that change or check a state of this grain.
-    pub fn of<S: Callee>(key: impl KeyOf<S>) -> Self {
+    pub fn of<S: Addressable>(key: impl IntoKey<S>) -> Self {
         Self::of_grains([grain_id::<S>(key)])
     }
 
@@ -128,7 +128,7 @@ impl Writes {
 /// # Panics
 /// If the type has no such key, or a name that no node would host.
 #[track_caller]
-pub fn grain_id<S: Callee>(key: impl KeyOf<S>) -> GrainId {
+pub fn grain_id<S: Addressable>(key: impl IntoKey<S>) -> GrainId {
     let ty = GrainType::of_service(S::Interface::NAME).expect("the grain type has a valid name");
     let key = key.into_key().expect("the text is a valid key");
     assert!(key.kind() == S::Interface::KEYS, "{ty} has keys of kind {:?}, not {key}", S::Interface::KEYS);

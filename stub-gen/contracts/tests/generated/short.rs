@@ -4,7 +4,7 @@ use std::{marker::PhantomData, sync::Arc, time::Duration};
 
 use millet::{
     all::*,
-    core::callee::KeyOf,
+    core::callee::IntoKey,
     testing::{Cluster, eventually},
 };
 
@@ -166,7 +166,7 @@ async fn a_bad_key_stays_a_platform_error_and_a_text_becomes_a_refusal() {
 /// Whether `get::<G>(key)` compiles for a key of type `K`. The inherent constant hides the trait's.
 struct Get<G, K>(PhantomData<(G, K)>);
 
-impl<G, K: KeyOf<G>> Get<G, K> {
+impl<G, K: IntoKey<G>> Get<G, K> {
     const COMPILES: bool = true;
 }
 

@@ -67,7 +67,7 @@ impl NodeBuilder {
             self.config = Config::from_env()?;
         }
         #[cfg(feature = "logs")]
-        let _logging = crate::logs::start(&self.config);
+        crate::logs::start(&self.config).serve(&millet_world::World::here());
         let is_founder = has_init_flag || self.init == Some(true);
         self.init(is_founder).run().await?;
         Ok(())
