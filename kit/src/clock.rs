@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use millet::prelude::*;
+use millet::all::*;
 
 pub(crate) fn now_ms(ctx: &Ctx<impl Grain>) -> u64 {
     unix_ms(ctx.now())

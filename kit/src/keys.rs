@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::all::*;
 
 use crate::error::{Code, KitError, check_size};
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, ops::Bound};
 
-use millet::{PagedTable, prelude::*};
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::{
     UnicodeNormalization as _,
@@ -136,35 +136,24 @@ impl Named {
     }
 }
 
+#[derive(Grain)]
 pub struct Names {
+    // The index of users has their login names.
+    #[state("names", secret)]
     rows: PagedTable<(String, String, String), ()>,
-}
-
-impl Grain for Names {
-    type Service = NamesService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        // The index of users has their login names.
-        Self { rows: c.paged_table("names").secret() }
-    }
-    millet::states!(rows);
 }
 
 #[millet::grain(name = "kit.Names", key = int)]
 impl Names {
-    async fn insert(&mut self, _: &Ctx<Self>, named: Named) -> Result<(), PlatformError> {
+    async fn insert(&mut self, named: Named) -> Result<(), PlatformError> {
         self.rows.insert(named.into_row_key(), ()).await.map(drop)
     }
 
-    async fn remove(&mut self, _: &Ctx<Self>, named: Named) -> Result<(), PlatformError> {
+    async fn remove(&mut self, named: Named) -> Result<(), PlatformError> {
         self.rows.remove(&named.into_row_key()).await.map(drop)
     }
 
-    async fn search(
-        &self,
-        _: &Ctx<Self>,
-        prefix: String,
-        after: Option<Named>,
-    ) -> Result<Vec<Named>, CallError<KitError>> {
+    async fn search(&self, prefix: String, after: Option<Named>) -> CallResult<Vec<Named>, KitError> {
         let composed: String = prefix.nfc().collect();
         check_size("the characters of a prefix", composed.chars().count(), 0..=NAME_CHARS)?;
         let (after, mut found) = (after.map(Named::into_row_key), BTreeSet::new());

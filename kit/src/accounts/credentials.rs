@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{Settings, passwords::PasswordHash};
@@ -30,7 +30,7 @@ pub(super) fn device_key(secret: &str) -> Result<String, KitError> {
 }
 
 pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, ErrorKind> {
-    Ok(ctx.get::<CredentialService>(Key::text(key)?))
+    Ok(ctx.get::<Credential>(Key::text(key)?))
 }
 
 /// The credential for one of a name's [`NameKeys`].
@@ -39,10 +39,7 @@ pub(super) fn name_credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<Creden
 }
 
 /// The credential that has this name, or would get it.
-pub(super) async fn find_name(
-    ctx: &Ctx<impl Grain>,
-    name: &str,
-) -> Result<CredentialRef, CallError<KitError>> {
+pub(super) async fn find_name(ctx: &Ctx<impl Grain>, name: &str) -> CallResult<CredentialRef, KitError> {
     let keys = NameKeys::of(name)?;
     if let Some(legacy) = keys.legacy {
         let legacy = name_credential(ctx, &legacy)?;
@@ -60,7 +57,10 @@ pub(super) fn hashed(kind: &str, text: &str) -> String {
     format!("{kind}:{hex}")
 }
 
+#[derive(Grain)]
+#[grain(options = sharded().idle_after(IDLE), activate = Self::end_if_unused)]
 pub struct Credential {
+    #[state("binding", secret)]
     binding: Persistent<Option<Binding>>,
 }
 
@@ -105,29 +105,14 @@ impl Binding {
     }
 }
 
-impl Grain for Credential {
-    type Service = CredentialService;
-    fn options() -> GrainOptions {
-        sharded().idle_after(IDLE)
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { binding: c.state::<Option<Binding>>("binding").secret() }
-    }
-    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        end_if_empty(ctx, |credential| credential.binding.is_none());
-        Ok(())
-    }
-    millet::states!(binding);
-}
-
 #[millet::grain(name = "kit.Credential", key = text)]
 impl Credential {
-    async fn owner(&self, _: &Ctx<Self>) -> Result<Option<String>, KitError> {
+    async fn owner(&self) -> Result<Option<String>, KitError> {
         Ok(self.binding.as_ref().map(|binding| binding.user.clone()))
     }
 
     /// Counts a try before its password is checked, so parallel guesses count too.
-    async fn begin_try(&mut self, ctx: &Ctx<Self>) -> Result<(String, PasswordHash), CallError<KitError>> {
+    async fn begin_try(&mut self, ctx: &Ctx<Self>) -> CallResult<(String, PasswordHash), KitError> {
         let (binding, password) = self.with_password()?;
         binding.check_room(now_ms(ctx))?;
         let (answer, lockout) =
@@ -152,7 +137,7 @@ impl Credential {
     }
 
     /// Takes back a try whose password could not be checked.
-    async fn refund_try(&mut self, _: &Ctx<Self>) {
+    async fn refund_try(&mut self) {
         self.update(|binding| {
             binding.try_count = binding.try_count.saturating_sub(1);
             binding.failure_count = binding.failure_count.saturating_sub(1);
@@ -160,7 +145,7 @@ impl Credential {
     }
 
     /// Fails unless the password was set or given a short time ago.
-    async fn require_recent_password(&self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn require_recent_password(&self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let age_ms = now_ms(ctx).saturating_sub(self.with_password()?.0.proved_ms);
         let is_recent = age_ms < millis(ctx.resource::<Settings>()?.link_window);
         Ok(Code::Forbidden.unless(is_recent, "a new device needs the password; call add_device")?)
@@ -168,12 +153,12 @@ impl Credential {
 
     /// Fails if the password is no longer `checked`.
     #[transaction(join)]
-    async fn require_password(&self, _: &Ctx<Self>, checked: PasswordHash) -> Result<(), KitError> {
+    async fn require_password(&self, checked: PasswordHash) -> Result<(), KitError> {
         self.check_unchanged(&checked)
     }
 
     #[transaction(join)]
-    async fn belongs_to(&self, _: &Ctx<Self>, user: String) -> Result<bool, KitError> {
+    async fn belongs_to(&self, user: String) -> Result<bool, KitError> {
         Ok(self.binding.as_ref().is_some_and(|binding| binding.user == user))
     }
 
@@ -191,18 +176,23 @@ impl Credential {
     }
 
     #[transaction(join)]
-    async fn end_link_window(&mut self, _: &Ctx<Self>) -> Result<(), KitError> {
+    async fn end_link_window(&mut self) -> Result<(), KitError> {
         self.update(|binding| binding.proved_ms = 0);
         Ok(())
     }
 
     #[transaction(join)]
-    async fn release(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn release(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         Ok(self.binding.clear(ctx).await?)
     }
 }
 
 impl Credential {
+    async fn end_if_unused(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |credential| credential.binding.is_none());
+        Ok(())
+    }
+
     fn with_password(&self) -> Result<(&Binding, &PasswordHash), KitError> {
         let found = self.binding.as_ref().and_then(|binding| Some((binding, binding.password.as_ref()?)));
         found.ok_or_else(|| Code::Forbidden.error(WRONG))

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{Settings, credentials::hashed};
@@ -46,37 +46,28 @@ pub(super) fn of_address(ctx: &Ctx<impl Grain>) -> Result<Option<LimitsRef>, Err
         Some(IpAddr::V4(address)) => address.to_string(),
         None => return Ok(None),
     };
-    Ok(Some(ctx.get::<LimitsService>(Key::text(&network)?)))
+    Ok(Some(ctx.get::<Limits>(Key::text(&network)?)))
 }
 
 /// Counts a password that is about to be hashed for this user, or refuses it.
-pub(super) async fn admit_hash(ctx: &Ctx<impl Grain>, user: &str) -> Result<(), CallError<KitError>> {
-    pass_if_unknown(ctx.get::<LimitsService>(Key::text(&hashed("user", user))?).admit_hash().await)
+pub(super) async fn admit_hash(ctx: &Ctx<impl Grain>, user: &str) -> CallResult<(), KitError> {
+    pass_if_unknown(ctx.get::<Limits>(Key::text(&hashed("user", user))?).admit_hash().await)
 }
 
 /// Passes a check whose grain is on a node of 0.1.1, which lacks the method. So logins go on during an upgrade.
-pub(super) fn pass_if_unknown(answer: Result<(), CallError<KitError>>) -> Result<(), CallError<KitError>> {
+pub(super) fn pass_if_unknown(answer: CallResult<(), KitError>) -> CallResult<(), KitError> {
     match answer {
         Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => Ok(()),
         answer => answer,
     }
 }
 
-#[derive(Default)]
+#[derive(Default, Grain)]
+#[grain(options = sharded().idle_after(WINDOW))]
 pub struct Limits {
     signups: Window,
     tries: Window,
     hashes: Window,
-}
-
-impl Grain for Limits {
-    type Service = LimitsService;
-    fn options() -> GrainOptions {
-        sharded().idle_after(WINDOW)
-    }
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self::default()
-    }
 }
 
 // Released nodes know the type by this name. A retry after a fault may count twice, which is better than a failed login.
@@ -84,7 +75,7 @@ impl Grain for Limits {
 impl Limits {
     /// Counts a signup.
     #[idempotent]
-    async fn admit(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn admit(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let has_room = self.signups.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_signups);
         Ok(Code::Limit
             .unless(has_room, "too many new accounts from your address; try again in ten minutes")?)
@@ -92,14 +83,14 @@ impl Limits {
 
     /// Counts a password before it is checked, so parallel guesses count too.
     #[idempotent]
-    async fn admit_try(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn admit_try(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let has_room = self.tries.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_wrong_passwords);
         Ok(Code::Limit
             .unless(has_room, "too many wrong passwords from your address; try again in ten minutes")?)
     }
 
     /// For a password that was right, or was not checked.
-    async fn refund_try(&mut self, _: &Ctx<Self>) {
+    async fn refund_try(&mut self) {
         self.tries.count = self.tries.count.saturating_sub(1);
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -25,6 +25,8 @@ use crate::{
 const WORKERS: u16 = 16;
 
 /// The grain `kit.Login`. Its key is ignored.
+#[derive(Grain)]
+#[grain(options = GrainOptions::pool(WORKERS))]
 pub struct Login;
 
 /// The answer of `by_device`.
@@ -37,16 +39,6 @@ pub struct DeviceLogin {
     pub created: bool,
 }
 
-impl Grain for Login {
-    type Service = LoginService;
-    fn options() -> GrainOptions {
-        GrainOptions::pool(WORKERS)
-    }
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self
-    }
-}
-
 #[millet::grain(name = "kit.Login", key = int)]
 impl Login {
     /// Logs in by a random secret of 32 to 256 bytes that the device keeps. An unknown secret makes a new user if
@@ -57,14 +49,14 @@ impl Login {
         ctx: &Ctx<Self>,
         secret: String,
         create: bool,
-    ) -> Result<DeviceLogin, CallError<KitError>> {
+    ) -> CallResult<DeviceLogin, KitError> {
         let (user, created) = device_user(ctx, &secret, create).await?;
         Ok(DeviceLogin { user: log_in(ctx, user).await?, created })
     }
 
     /// As `by_device` with `create`. It returns only the user's id.
     #[client(open)]
-    async fn device(&self, ctx: &Ctx<Self>, secret: String) -> Result<String, CallError<KitError>> {
+    async fn device(&self, ctx: &Ctx<Self>, secret: String) -> CallResult<String, KitError> {
         log_in(ctx, device_user(ctx, &secret, true).await?.0).await
     }
 
@@ -76,7 +68,7 @@ impl Login {
         ctx: &Ctx<Self>,
         name: String,
         password: String,
-    ) -> Result<String, CallError<KitError>> {
+    ) -> CallResult<String, KitError> {
         let password = NewPassword::check(ctx, &new_name(&name)?, &password)?;
         admit_signup(ctx).await?;
         let proof = password_proof(ctx, name, password).await?;
@@ -90,7 +82,7 @@ impl Login {
         ctx: &Ctx<Self>,
         name: String,
         password: String,
-    ) -> Result<String, CallError<KitError>> {
+    ) -> CallResult<String, KitError> {
         let (user, _) = verify(ctx, &name, password).await?;
         log_in(ctx, user).await
     }
@@ -98,7 +90,7 @@ impl Login {
     /// Lets a further device log in as the calling user. If the account has a password, the user must have given it in the
     /// last five minutes.
     #[client(any)]
-    async fn link_device(&self, ctx: &Ctx<Self>, secret: String) -> Result<(), CallError<KitError>> {
+    async fn link_device(&self, ctx: &Ctx<Self>, secret: String) -> CallResult<(), KitError> {
         let (account, key) = (own_account(ctx)?, device_key(&secret)?);
         if let Some(name) = profile(&account).await?.login_name
             && credential(ctx, &key)?.owner().await?.as_deref() != ctx.client().user()
@@ -115,7 +107,7 @@ impl Login {
         ctx: &Ctx<Self>,
         secret: String,
         password: String,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let (account, key) = (own_account(ctx)?, device_key(&secret)?);
         let (_, checked) = verify(ctx, profile(&account).await?.require_login_name()?, password).await?;
         account.add_device(checked, key).await
@@ -128,7 +120,7 @@ impl Login {
         ctx: &Ctx<Self>,
         name: String,
         password: String,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let account = own_account(ctx)?;
         // The transaction decides. This only saves the hash.
         Code::Conflict
@@ -140,12 +132,7 @@ impl Login {
 
     /// Changes the calling user's password. Linked devices stay.
     #[client(any)]
-    async fn change_password(
-        &self,
-        ctx: &Ctx<Self>,
-        old: String,
-        new: String,
-    ) -> Result<(), CallError<KitError>> {
+    async fn change_password(&self, ctx: &Ctx<Self>, old: String, new: String) -> CallResult<(), KitError> {
         let (checked, hash) = old_and_new_hash(ctx, old, &new).await?;
         own_account(ctx)?.replace_password(checked, hash).await
     }
@@ -157,7 +144,7 @@ impl Login {
         ctx: &Ctx<Self>,
         old: String,
         new: String,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let (checked, hash) = old_and_new_hash(ctx, old, &new).await?;
         own_account(ctx)?.replace_credentials(checked, hash).await
     }
@@ -169,7 +156,7 @@ impl Login {
         ctx: &Ctx<Self>,
         user: String,
         password: String,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let account = ctx.get::<AccountService>(user_key(&user)?);
         let password = NewPassword::check(ctx, profile(&account).await?.require_login_name()?, &password)?;
         account.recover(password.hash(ctx).await?).await?;
@@ -182,22 +169,18 @@ impl Login {
 struct NewPassword(String);
 
 impl NewPassword {
-    fn check(ctx: &Ctx<Login>, name: &str, typed: &str) -> Result<Self, CallError<KitError>> {
+    fn check(ctx: &Ctx<Login>, name: &str, typed: &str) -> CallResult<Self, KitError> {
         ctx.resource::<Settings>()?.rules.check(name, typed)?;
         Ok(Self(normalized(typed)))
     }
 
-    async fn hash(self, ctx: &Ctx<Login>) -> Result<PasswordHash, CallError<KitError>> {
+    async fn hash(self, ctx: &Ctx<Login>) -> CallResult<PasswordHash, KitError> {
         ctx.get::<HasherService>(0).derive(self.0, None).await
     }
 }
 
 /// Returns the device's user, and whether this call has made it.
-async fn device_user(
-    ctx: &Ctx<Login>,
-    secret: &str,
-    create: bool,
-) -> Result<(String, bool), CallError<KitError>> {
+async fn device_user(ctx: &Ctx<Login>, secret: &str, create: bool) -> CallResult<(String, bool), KitError> {
     let key = device_key(secret)?;
     let device = credential(ctx, &key)?;
     if let Some(user) = device.owner().await? {
@@ -212,7 +195,7 @@ async fn device_user(
     }
 }
 
-async fn admit_signup(ctx: &Ctx<Login>) -> Result<(), CallError<KitError>> {
+async fn admit_signup(ctx: &Ctx<Login>) -> CallResult<(), KitError> {
     // The gateway would refuse the login, and the new account would keep the name or the device.
     Code::Conflict.unless(
         ctx.client().user().is_none(),
@@ -224,7 +207,7 @@ async fn admit_signup(ctx: &Ctx<Login>) -> Result<(), CallError<KitError>> {
     }
 }
 
-async fn new_user(ctx: &Ctx<Login>, proof: Proof) -> Result<String, CallError<KitError>> {
+async fn new_user(ctx: &Ctx<Login>, proof: Proof) -> CallResult<String, KitError> {
     let user = format!("kit-{:x}", ctx.new_id().await?);
     ctx.get::<AccountService>(user_key(&user)?).link(proof, true).await?;
     Ok(user)
@@ -234,7 +217,7 @@ async fn password_proof(
     ctx: &Ctx<Login>,
     typed: String,
     password: NewPassword,
-) -> Result<Proof, CallError<KitError>> {
+) -> CallResult<Proof, KitError> {
     let name = new_name(&typed)?;
     // The transaction decides between new names. This saves the hash, and finds the names under legacy keys.
     for spelling in BTreeSet::from([&typed, &name]) {
@@ -248,7 +231,7 @@ async fn old_and_new_hash(
     ctx: &Ctx<Login>,
     old: String,
     new: &str,
-) -> Result<(PasswordHash, PasswordHash), CallError<KitError>> {
+) -> CallResult<(PasswordHash, PasswordHash), KitError> {
     let profile = profile(&own_account(ctx)?).await?;
     let name = profile.require_login_name()?;
     let new = NewPassword::check(ctx, name, new)?;
@@ -260,7 +243,7 @@ async fn profile(account: &AccountRef) -> Result<Profile, PlatformError> {
     Ok(account.profile().await?)
 }
 
-async fn log_in(ctx: &Ctx<Login>, user: String) -> Result<String, CallError<KitError>> {
+async fn log_in(ctx: &Ctx<Login>, user: String) -> CallResult<String, KitError> {
     ctx.client().login(user.clone()).await?;
     Ok(user)
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 
 use aws_lc_rs::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use futures::channel::oneshot;
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::Settings;
@@ -34,17 +34,9 @@ impl PasswordHash {
     }
 }
 
+#[derive(Grain)]
+#[grain(options = GrainOptions::pool(WORKERS).mailbox(WAITING))]
 pub struct Hasher;
-
-impl Grain for Hasher {
-    type Service = HasherService;
-    fn options() -> GrainOptions {
-        GrainOptions::pool(WORKERS).mailbox(WAITING)
-    }
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self
-    }
-}
 
 // Both take `&mut self`, so that a worker computes one hash at a time.
 #[millet::grain(name = "kit.Hasher", key = int)]
@@ -54,7 +46,7 @@ impl Hasher {
         ctx: &Ctx<Self>,
         password: String,
         renews: Option<PasswordHash>,
-    ) -> Result<PasswordHash, CallError<KitError>> {
+    ) -> CallResult<PasswordHash, KitError> {
         let draw = || (u128::from(ctx.random_u64()) << 64 | u128::from(ctx.random_u64())).to_le_bytes();
         let salt = renews.map_or_else(draw, |old| old.salt);
         let mut new = PasswordHash { rounds: ctx.resource::<Settings>()?.rounds, salt, hash: [0; 32] };
@@ -70,7 +62,7 @@ impl Hasher {
         ctx: &Ctx<Self>,
         password: String,
         stored: PasswordHash,
-    ) -> Result<bool, CallError<KitError>> {
+    ) -> CallResult<bool, KitError> {
         let PasswordHash { rounds, salt, hash } = stored;
         let verify =
             move || pbkdf2::verify(PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &hash).is_ok();

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, mem::take, time::Duration};
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -29,10 +29,15 @@ const RENAMES_WINDOW_MS: u64 = 10 * 60 * 1000;
 const LINK_PAUSE_MS: u64 = 20_000;
 
 /// The grain `kit.Account/USER`.
+#[derive(Grain)]
+#[grain(options = sharded().idle_after(IDLE), activate = Self::end_if_unused)]
 pub struct Account {
+    #[state("profile", secret)]
     profile: Persistent<Profile>,
     /// The keys of their credentials.
+    #[state("devices", secret)]
     devices: Persistent<BTreeSet<String>>,
+    #[state("cooldowns")]
     cooldowns: Persistent<Cooldowns>,
 }
 
@@ -74,43 +79,24 @@ pub enum Proof {
     Password { name: String, hash: PasswordHash },
 }
 
-impl Grain for Account {
-    type Service = AccountService;
-    fn options() -> GrainOptions {
-        sharded().idle_after(IDLE)
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            profile: c.state::<Profile>("profile").secret(),
-            devices: c.state::<BTreeSet<String>>("devices").secret(),
-            cooldowns: c.state("cooldowns"),
-        }
-    }
-    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        end_if_empty(ctx, |account| *account.profile == Profile::default() && account.devices.is_empty());
-        Ok(())
-    }
-    millet::states!(profile, devices, cooldowns);
-}
-
 #[millet::grain(name = "kit.Account", key = text)]
 impl Account {
     /// The user's own profile.
     #[client]
-    async fn profile(&self, _: &Ctx<Self>) -> Profile {
+    async fn profile(&self) -> Profile {
         self.profile.clone()
     }
 
     /// The name that other users see.
     #[client(any)]
-    async fn display_name(&self, _: &Ctx<Self>) -> Option<String> {
+    async fn display_name(&self) -> Option<String> {
         self.profile.display_name.clone()
     }
 
     /// Sets that name. The user's own client can change it three times in ten minutes.
     #[client]
     #[idempotent]
-    async fn rename(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+    async fn rename(&mut self, ctx: &Ctx<Self>, name: String) -> CallResult<(), KitError> {
         let name = new_name(&name)?;
         if self.profile.display_name.as_ref() == Some(&name) {
             return Ok(());
@@ -123,14 +109,14 @@ impl Account {
 
     /// The linked devices.
     #[client]
-    async fn devices(&self, _: &Ctx<Self>) -> Vec<Device> {
+    async fn devices(&self) -> Vec<Device> {
         self.devices.iter().map(|key| Device { id: device_id(key) }).collect()
     }
 
     /// Ends the logins of one device. The account must keep a password or another device.
     #[client]
     #[transaction]
-    async fn unlink_device(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
+    async fn unlink_device(&mut self, ctx: &Ctx<Self>, id: String) -> CallResult<(), KitError> {
         let key = self.devices.iter().find(|key| device_id(key) == id).cloned();
         let key = key.ok_or_else(|| Code::NotFound.error("no such device is linked"))?;
         Code::Conflict
@@ -142,14 +128,14 @@ impl Account {
     /// Ends the logins of all devices, as when one is lost. The account must have a password.
     #[client]
     #[transaction]
-    async fn unlink_devices(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn unlink_devices(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         Code::Conflict.unless(self.profile.login_name.is_some(), "link a password first")?;
         self.release_devices(ctx).await
     }
 
     /// Releases all credentials and names. The user's other data stays.
     #[transaction]
-    async fn close(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn close(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         self.release_devices(ctx).await?;
         if self.profile.login_name.is_some() {
             self.password(ctx).await?.release().await?;
@@ -166,12 +152,7 @@ impl Account {
 
     /// For `kit.Login`: adds a credential. An issuer's user gets none, because it would outlive the issuer's refusal.
     #[transaction]
-    async fn link(
-        &mut self,
-        ctx: &Ctx<Self>,
-        proof: Proof,
-        is_new_user: bool,
-    ) -> Result<(), CallError<KitError>> {
+    async fn link(&mut self, ctx: &Ctx<Self>, proof: Proof, is_new_user: bool) -> CallResult<(), KitError> {
         let has_credential = self.profile.login_name.is_some() || !self.devices.is_empty();
         Code::Forbidden
             .unless(is_new_user || has_credential, "this account does not log in by device or password")?;
@@ -195,7 +176,7 @@ impl Account {
         ctx: &Ctx<Self>,
         checked: PasswordHash,
         key: String,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         self.password(ctx).await?.require_password(checked).await?;
         self.bind_device(ctx, key, false).await
     }
@@ -207,7 +188,7 @@ impl Account {
         ctx: &Ctx<Self>,
         checked: PasswordHash,
         hash: PasswordHash,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         self.swap_password(ctx, checked, hash).await
     }
 
@@ -218,7 +199,7 @@ impl Account {
         ctx: &Ctx<Self>,
         checked: PasswordHash,
         hash: PasswordHash,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         self.swap_password(ctx, checked, hash).await?;
         // Whoever else is still logged in could link a device again.
         self.password(ctx).await?.end_link_window().await?;
@@ -227,7 +208,7 @@ impl Account {
 
     /// For `kit.Login`: makes this password the only way to log in.
     #[transaction]
-    async fn recover(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> Result<(), CallError<KitError>> {
+    async fn recover(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> CallResult<(), KitError> {
         self.cooldowns.link_pause_end_ms = now_ms(ctx) + LINK_PAUSE_MS;
         self.release_devices(ctx).await?;
         self.password(ctx).await?.bind(ctx.text_key().to_owned(), Some(hash)).await
@@ -235,8 +216,13 @@ impl Account {
 }
 
 impl Account {
+    async fn end_if_unused(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |account| *account.profile == Profile::default() && account.devices.is_empty());
+        Ok(())
+    }
+
     /// Within a transaction: the credential of the login name.
-    async fn password(&self, ctx: &Ctx<Self>) -> Result<CredentialRef, CallError<KitError>> {
+    async fn password(&self, ctx: &Ctx<Self>) -> CallResult<CredentialRef, KitError> {
         let keys = NameKeys::of(self.profile.require_login_name()?)?;
         if let Some(legacy) = keys.legacy {
             let legacy = name_credential(ctx, &legacy)?;
@@ -252,7 +238,7 @@ impl Account {
         ctx: &Ctx<Self>,
         checked: PasswordHash,
         hash: PasswordHash,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let credential = self.password(ctx).await?;
         credential.require_password(checked).await?;
         credential.bind(ctx.text_key().to_owned(), Some(hash)).await
@@ -263,7 +249,7 @@ impl Account {
         ctx: &Ctx<Self>,
         key: String,
         is_new_user: bool,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         Code::Limit.unless(
             now_ms(ctx) >= self.cooldowns.link_pause_end_ms,
             "the password was just reset; try again in 20 seconds",
@@ -289,7 +275,7 @@ impl Account {
         Ok(())
     }
 
-    async fn release_devices(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn release_devices(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         for key in take(&mut *self.devices) {
             credential(ctx, &key)?.release().await?;
         }

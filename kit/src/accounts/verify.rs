@@ -1,6 +1,6 @@
 //! Checks a password for `kit.Login`, within the limits of the address, the name and the user.
 
-use millet::prelude::*;
+use millet::all::*;
 
 use super::{
     Settings,
@@ -16,7 +16,7 @@ pub(super) async fn verify(
     ctx: &Ctx<impl Grain>,
     name: &str,
     password: String,
-) -> Result<(String, PasswordHash), CallError<KitError>> {
+) -> CallResult<(String, PasswordHash), KitError> {
     Code::Forbidden.unless(password.len() <= TYPED_BYTES, WRONG)?;
     let Some(address) = of_address(ctx)? else { return try_name(ctx, name, password).await };
     pass_if_unknown(address.admit_try().await)?;
@@ -32,7 +32,7 @@ async fn try_name(
     ctx: &Ctx<impl Grain>,
     name: &str,
     password: String,
-) -> Result<(String, PasswordHash), CallError<KitError>> {
+) -> CallResult<(String, PasswordHash), KitError> {
     let credential = find_name(ctx, name).await?;
     let (user, stored) = credential.begin_try().await?;
     let fitting = fitting_form(ctx, &user, password, &stored).await;
@@ -59,7 +59,7 @@ async fn fitting_form(
     user: &str,
     typed: String,
     stored: &PasswordHash,
-) -> Result<Option<String>, CallError<KitError>> {
+) -> CallResult<Option<String>, KitError> {
     admit_hash(ctx, user).await?;
     let mut forms = vec![normalized(&typed), typed];
     forms.dedup();

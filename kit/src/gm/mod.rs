@@ -9,7 +9,7 @@ mod user_data;
 use std::time::Duration;
 
 pub use audit::{Act, By, Record};
-use millet::{NodeBuilder, PagedTable, callers::CallerCtx, prelude::*};
+use millet::all::*;
 pub use user_data::Report;
 pub(crate) use user_data::{UserData, erase};
 
@@ -31,26 +31,16 @@ const PAGE_RECORDS: usize = 50;
 const MESSAGE_BYTES: usize = 256;
 
 /// The grain `kit.Gm/0`.
+#[derive(Grain)]
+#[grain(activate = Self::check_key)]
 pub struct Gm {
+    #[state("log", never_restored)]
     log: PagedTable<u64, Record>,
+    #[state("ids_by_user", never_restored)]
     ids_by_user: PagedTable<(String, u64), ()>,
     /// For each user, the newest ban or unban that was carried out.
+    #[state("last_ban_ids", never_restored)]
     last_ban_ids: PagedTable<String, u64>,
-}
-
-impl Grain for Gm {
-    type Service = GmService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            log: c.paged_table("log").never_restored(),
-            ids_by_user: c.paged_table("ids_by_user").never_restored(),
-            last_ban_ids: c.paged_table("last_ban_ids").never_restored(),
-        }
-    }
-    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        if ctx.int_key() == GM { Ok(()) } else { Err(format!("call kit.Gm with the key {GM}")) }
-    }
-    millet::states!(log, ids_by_user, last_ban_ids);
 }
 
 #[millet::grain(name = "kit.Gm", key = int)]
@@ -62,7 +52,7 @@ impl Gm {
         by: By,
         prefix: String,
         after: Option<Named>,
-    ) -> Result<Vec<Named>, CallError<KitError>> {
+    ) -> CallResult<Vec<Named>, KitError> {
         Code::NotFound
             .unless(ctx.resource::<UserData>()?.has_accounts, "users have no names; install Kit::accounts")?;
         let found = ctx.get::<NamesService>(USERS).search(prefix.clone(), after).await?;
@@ -71,12 +61,7 @@ impl Gm {
     }
 
     /// Shows a user's data.
-    async fn inspect(
-        &mut self,
-        ctx: &Ctx<Self>,
-        by: By,
-        user: String,
-    ) -> Result<Report, CallError<KitError>> {
+    async fn inspect(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> CallResult<Report, KitError> {
         let report = ctx.resource::<UserData>()?.report(ctx, &user_key(&user)?).await?;
         self.perform(ctx, by, Some(user), Act::Inspect).await?;
         Ok(report)
@@ -91,7 +76,7 @@ impl Gm {
         by: By,
         user: String,
         goods: Goods,
-    ) -> Result<Record, CallError<KitError>> {
+    ) -> CallResult<Record, KitError> {
         self.perform(ctx, by, Some(user), Act::Grant { goods }).await
     }
 
@@ -104,7 +89,7 @@ impl Gm {
         by: By,
         user: String,
         goods: Goods,
-    ) -> Result<Record, CallError<KitError>> {
+    ) -> CallResult<Record, KitError> {
         self.perform(ctx, by, Some(user), Act::Revoke { goods }).await
     }
 
@@ -117,19 +102,14 @@ impl Gm {
         by: By,
         user: String,
         letter: Letter,
-    ) -> Result<Record, CallError<KitError>> {
+    ) -> CallResult<Record, KitError> {
         self.perform(ctx, by, Some(user), Act::Mail { letter }).await
     }
 
     /// Mails a letter to all users. The record has the `number` for `recall`.
     #[once]
     #[transaction]
-    async fn mail_all(
-        &mut self,
-        ctx: &Ctx<Self>,
-        by: By,
-        letter: Letter,
-    ) -> Result<Record, CallError<KitError>> {
+    async fn mail_all(&mut self, ctx: &Ctx<Self>, by: By, letter: Letter) -> CallResult<Record, KitError> {
         let number = ctx.get::<BulletinService>(BULLETIN).post(letter.clone()).await?;
         self.perform(ctx, by, None, Act::MailAll { letter, number }).await
     }
@@ -137,7 +117,7 @@ impl Gm {
     /// Stops a letter to all. Users who have fetched it keep it.
     #[once]
     #[transaction]
-    async fn recall(&mut self, ctx: &Ctx<Self>, by: By, number: u64) -> Result<Record, CallError<KitError>> {
+    async fn recall(&mut self, ctx: &Ctx<Self>, by: By, number: u64) -> CallResult<Record, KitError> {
         self.perform(ctx, by, None, Act::Recall { number }).await
     }
 
@@ -150,7 +130,7 @@ impl Gm {
         user: String,
         seconds: u64,
         message: String,
-    ) -> Result<Record, CallError<KitError>> {
+    ) -> CallResult<Record, KitError> {
         check_size("the bytes of the message", message.len(), 0..=MESSAGE_BYTES)?;
         Code::Invalid.unless(seconds > 0, "a ban must last at least a second")?;
         self.perform(ctx, by, Some(user), Act::Ban { seconds, message }).await
@@ -158,23 +138,18 @@ impl Gm {
 
     /// Lifts a ban, shortly after the answer.
     #[once]
-    async fn unban(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
+    async fn unban(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> CallResult<Record, KitError> {
         self.perform(ctx, by, Some(user), Act::Unban).await
     }
 
     /// Kicks a user and erases the user's data, shortly after the answer. The audit log and a ban stay.
     #[once]
-    async fn erase(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
+    async fn erase(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> CallResult<Record, KitError> {
         self.perform(ctx, by, Some(user), Act::Erase).await
     }
 
     /// Up to 50 records, about one user or all, newest first. For more, pass the last id as `before`.
-    async fn audit(
-        &self,
-        _: &Ctx<Self>,
-        user: Option<String>,
-        before: Option<u64>,
-    ) -> Result<Vec<Record>, PlatformError> {
+    async fn audit(&self, user: Option<String>, before: Option<u64>) -> Result<Vec<Record>, PlatformError> {
         let before = before.unwrap_or(u64::MAX);
         let Some(user) = user else {
             return Ok(self
@@ -200,7 +175,7 @@ impl Gm {
         ctx: &Ctx<Self>,
         id: u64,
         after_board: Option<String>,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         let Some(record) = self.log.get(&id).await?.filter(|record| !record.is_done) else { return Ok(()) };
         let (user, data) = (record.user.as_deref().unwrap_or_default(), ctx.resource::<UserData>()?);
         match &record.act {
@@ -219,7 +194,7 @@ impl Gm {
                     data.erase_grains(ctx, &user_key(user)?).await?;
                 }
                 if let Some(last) = data.erase_scores(ctx, user, after_board).await? {
-                    return Ok(ctx.send::<GmService>(GM).carry_out(id, Some(last))?);
+                    return Ok(ctx.send::<Gm>(GM).carry_out(id, Some(last))?);
                 }
             }
             done => debug_assert!(!done.is_deferred()),
@@ -230,6 +205,10 @@ impl Gm {
 }
 
 impl Gm {
+    async fn check_key(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        if ctx.int_key() == GM { Ok(()) } else { Err(format!("call kit.Gm with the key {GM}")) }
+    }
+
     /// Carries out an act that needs no answer from another grain, and records every act.
     async fn perform(
         &mut self,
@@ -237,7 +216,7 @@ impl Gm {
         by: By,
         user: Option<String>,
         act: Act,
-    ) -> Result<Record, CallError<KitError>> {
+    ) -> CallResult<Record, KitError> {
         by.check()?;
         let id = self.log.len() as u64 + 1;
         let memo = |cause| Memo::new(cause).party(&by.operator).note(format!("audit record {id}"));
@@ -246,7 +225,7 @@ impl Gm {
             (Act::Revoke { goods }, Some(user)) => with_memo(ctx, user, &memo("revoke")).debit(goods).await?,
             (Act::Mail { letter }, Some(user)) => ctx.get::<MailboxService>(user).deliver(letter).await?,
             (Act::Recall { number }, _) => ctx.get::<BulletinService>(BULLETIN).recall(number).await?,
-            _ if act.is_deferred() => ctx.send::<GmService>(GM).carry_out(id, None)?,
+            _ if act.is_deferred() => ctx.send::<Gm>(GM).carry_out(id, None)?,
             _ => {}
         }
         if let Some(user) = &user {

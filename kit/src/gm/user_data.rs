@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use millet::{
+    all::*,
     clients::UserStatus,
     core::Service,
     data::{DataCtx, DataError},
-    prelude::*,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -96,7 +96,7 @@ impl UserData {
     }
 
     /// Erases the user's own grains. Every step is safe to repeat.
-    pub(super) async fn erase_grains(&self, ctx: &Ctx<Gm>, user: &Key) -> Result<(), CallError<KitError>> {
+    pub(super) async fn erase_grains(&self, ctx: &Ctx<Gm>, user: &Key) -> CallResult<(), KitError> {
         if self.has_accounts {
             ctx.get::<AccountService>(user.clone()).close().await?;
         }

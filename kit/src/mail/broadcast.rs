@@ -1,6 +1,6 @@
 //! Letters to all users. Each is stored once, and a mailbox copies it when its user looks.
 
-use millet::{Table, prelude::*};
+use millet::all::*;
 
 use super::letter::{Letter, Mail};
 use crate::{Code, KitError, clock::now_ms};
@@ -11,17 +11,12 @@ pub const BULLETIN: u64 = 0;
 const MAX_LETTERS: usize = 50;
 
 /// The grain `kit.Bulletin/0`.
+#[derive(Grain)]
 pub struct Bulletin {
+    #[state("last_id")]
     last_id: Persistent<u64>,
+    #[state("letters")]
     letters: Table<u64, Mail>,
-}
-
-impl Grain for Bulletin {
-    type Service = BulletinService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { last_id: c.state("last_id"), letters: c.table("letters") }
-    }
-    millet::states!(last_id, letters);
 }
 
 #[millet::grain(name = "kit.Bulletin", key = int)]
@@ -40,7 +35,7 @@ impl Bulletin {
 
     /// Stops handing out a letter. Mailboxes that have it keep it.
     #[transaction]
-    async fn recall(&mut self, _: &Ctx<Self>, number: u64) -> Result<(), KitError> {
+    async fn recall(&mut self, number: u64) -> Result<(), KitError> {
         Code::NotFound.unless(self.letters.remove(&number).is_some(), "there is no such letter to all")
     }
 

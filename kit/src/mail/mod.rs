@@ -5,7 +5,7 @@ mod letter;
 
 pub use broadcast::{BULLETIN, Bulletin, BulletinRef, BulletinService};
 pub use letter::{Letter, Mail};
-use millet::{Table, prelude::*};
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -21,8 +21,12 @@ const MAX_LETTERS: usize = 200;
 const PAGE_LETTERS: usize = 20;
 
 /// The grain `kit.Mailbox/USER`.
+#[derive(Grain)]
+#[grain(options = sharded())]
 pub struct Mailbox {
+    #[state("counters", never_restored)]
     counters: Persistent<Counters>,
+    #[state("letters", never_restored)]
     letters: Table<u64, Mail>,
 }
 
@@ -31,20 +35,6 @@ struct Counters {
     last_id: u64,
     /// The last letter to all that was copied. It is stored in the commit of that copy.
     last_bulletin: u64,
-}
-
-impl Grain for Mailbox {
-    type Service = MailboxService;
-    fn options() -> GrainOptions {
-        sharded()
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            counters: c.state::<Counters>("counters").never_restored(),
-            letters: c.table("letters").never_restored(),
-        }
-    }
-    millet::states!(counters, letters);
 }
 
 #[millet::grain(name = "kit.Mailbox", key = text)]
@@ -70,7 +60,7 @@ impl Mailbox {
     }
 
     /// For `kit.Gm`: skips the current letters to all, which the user may have claimed before an erasure.
-    async fn skip_bulletin(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn skip_bulletin(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let current = ctx.get::<BulletinService>(BULLETIN).after(self.counters.last_bulletin).await;
         if let Some(last) = current.map_err(PlatformError::from)?.last() {
             self.counters.last_bulletin = last.id;
@@ -100,7 +90,7 @@ impl Mailbox {
     #[client]
     #[once]
     #[transaction]
-    async fn claim(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<Goods, CallError<KitError>> {
+    async fn claim(&mut self, ctx: &Ctx<Self>, id: u64) -> CallResult<Goods, KitError> {
         let mail = self.find(ctx, id)?;
         Code::Conflict.unless(!mail.is_claimed, "this letter is claimed already")?;
         (mail.is_read, mail.is_claimed) = (true, true);

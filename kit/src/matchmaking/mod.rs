@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use millet::{Table, prelude::*};
+use millet::all::*;
 pub use mode::Mode;
 pub(crate) use mode::Modes;
 use pairing::Ticket;
@@ -78,46 +78,30 @@ pub enum Status {
 }
 
 /// The grain `kit.Queue/NAME`. Only seekers send to it.
+#[derive(Grain)]
+#[grain(options = GrainOptions::default().message_tries(MESSAGE_TRIES))]
 pub struct Queue {
+    #[state("tickets")]
     tickets: Table<String, Ticket>,
+    #[state("match_count")]
     match_count: Persistent<u64>,
     /// When the one round that counts is due.
+    #[state("round_ms")]
     round_ms: Persistent<Option<u64>>,
     /// Users who were found without a connection, in the order in which rounds ask again. Their tickets rest.
     away: VecDeque<String>,
-}
-
-impl Grain for Queue {
-    type Service = QueueService;
-    fn options() -> GrainOptions {
-        GrainOptions::default().message_tries(MESSAGE_TRIES)
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            tickets: c.table("tickets"),
-            match_count: c.state("match_count"),
-            round_ms: c.state("round_ms"),
-            away: VecDeque::new(),
-        }
-    }
-    millet::states!(tickets, match_count, round_ms);
 }
 
 #[millet::grain(name = "kit.Queue", key = text)]
 impl Queue {
     /// How many users wait.
     #[outside]
-    async fn waiting(&self, _: &Ctx<Self>) -> usize {
+    async fn waiting(&self) -> usize {
         self.tickets.len()
     }
 
     /// Takes a seeker's ticket.
-    async fn enter(
-        &mut self,
-        ctx: &Ctx<Self>,
-        user: String,
-        ticket: Ticket,
-    ) -> Result<(), CallError<KitError>> {
+    async fn enter(&mut self, ctx: &Ctx<Self>, user: String, ticket: Ticket) -> CallResult<(), KitError> {
         // An operator has retried it after the user's next search.
         if self.tickets.get(&user).is_some_and(|held| held.since_ms > ticket.since_ms) {
             return Ok(ctx.send::<SeekerService>(user_key(&user)?).conclude(ticket.id, Status::Refused)?);
@@ -136,12 +120,7 @@ impl Queue {
 
     /// Ends a ticket and those of its party, if it still waits. It always answers, because an operator may have dropped
     /// an earlier message.
-    async fn withdraw(
-        &mut self,
-        ctx: &Ctx<Self>,
-        user: String,
-        ticket_id: u64,
-    ) -> Result<(), CallError<KitError>> {
+    async fn withdraw(&mut self, ctx: &Ctx<Self>, user: String, ticket_id: u64) -> CallResult<(), KitError> {
         if self.tickets.get(&user).is_some_and(|held| held.id == ticket_id) {
             return self.party_of(&user).iter().try_for_each(|user| self.conclude(ctx, user, Status::Idle));
         }
@@ -149,7 +128,7 @@ impl Queue {
     }
 
     /// Makes matches, and ends old tickets. The queue sends this to itself: unlike a timer, that outlives a crash.
-    async fn round(&mut self, ctx: &Ctx<Self>, due_ms: u64) -> Result<(), CallError<KitError>> {
+    async fn round(&mut self, ctx: &Ctx<Self>, due_ms: u64) -> CallResult<(), KitError> {
         if *self.round_ms != Some(due_ms) {
             return Ok(());
         }
@@ -198,7 +177,7 @@ impl Queue {
         matches
     }
 
-    async fn make_matches(&mut self, ctx: &Ctx<Self>, mode: &Mode) -> Result<(), CallError<KitError>> {
+    async fn make_matches(&mut self, ctx: &Ctx<Self>, mode: &Mode) -> CallResult<(), KitError> {
         for teams in self.pair_present(ctx, mode).await {
             *self.match_count += 1;
             let id = format!("{}-{}", ctx.key(), *self.match_count);
@@ -211,12 +190,7 @@ impl Queue {
         Ok(())
     }
 
-    fn expire(
-        &mut self,
-        ctx: &Ctx<Self>,
-        age: Duration,
-        outcome: &Status,
-    ) -> Result<(), CallError<KitError>> {
+    fn expire(&mut self, ctx: &Ctx<Self>, age: Duration, outcome: &Status) -> CallResult<(), KitError> {
         let cutoff_ms = now_ms(ctx).saturating_sub(millis(age));
         let old = self.tickets.iter().filter(|(_, ticket)| ticket.since_ms <= cutoff_ms);
         let mut users = BTreeSet::new();
@@ -236,7 +210,7 @@ impl Queue {
         party.iter().filter(agrees).cloned().collect()
     }
 
-    fn conclude(&mut self, ctx: &Ctx<Self>, user: &str, outcome: Status) -> Result<(), CallError<KitError>> {
+    fn conclude(&mut self, ctx: &Ctx<Self>, user: &str, outcome: Status) -> CallResult<(), KitError> {
         if let Some(ticket) = self.tickets.remove(user) {
             ctx.send::<SeekerService>(user_key(user)?).conclude(ticket.id, outcome)?;
         }
@@ -246,7 +220,7 @@ impl Queue {
     fn plan_round(&mut self, ctx: &Ctx<Self>, after: Duration) -> Result<(), PlatformError> {
         let due_ms = now_ms(ctx) + millis(after);
         *self.round_ms = Some(due_ms);
-        ctx.send_after::<QueueService>(ctx.key().clone(), after).round(due_ms)
+        ctx.send_after::<Queue>(ctx.key(), after).round(due_ms)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use millet::prelude::*;
+use millet::all::*;
 
 use super::{Match, Queue, pairing::Pairing};
 use crate::{Code, KitError};
@@ -69,7 +69,7 @@ impl Mode {
         Self { on_match: Arc::new(start), ..self }
     }
 
-    pub(super) fn of(ctx: &Ctx<impl Grain>, queue: &str) -> Result<Self, CallError<KitError>> {
+    pub(super) fn of(ctx: &Ctx<impl Grain>, queue: &str) -> CallResult<Self, KitError> {
         let mode = ctx.resource::<Modes>()?.get(queue).cloned();
         Ok(mode.ok_or_else(|| Code::NotFound.error("there is no such queue; declare it with Kit::queue"))?)
     }

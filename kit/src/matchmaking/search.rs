@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use millet::{clients::Presence, prelude::*};
+use millet::{all::*, clients::Presence};
 use serde::{Deserialize, Serialize};
 
 use super::{MESSAGE_TRIES, Match, QueueService, Status, mode::Mode, pairing::Ticket};
@@ -24,8 +24,12 @@ const MAX_FINISHED: usize = 16;
 const RESULT_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// The grain `kit.Seeker/USER`.
+#[derive(Grain)]
+#[grain(options = sharded().message_tries(MESSAGE_TRIES))]
 pub struct Seeker {
+    #[state("status")]
     status: Persistent<Status>,
+    #[state("search")]
     search: Persistent<Search>,
 }
 
@@ -58,35 +62,19 @@ impl Search {
     }
 }
 
-impl Grain for Seeker {
-    type Service = SeekerService;
-    fn options() -> GrainOptions {
-        sharded().message_tries(MESSAGE_TRIES)
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { status: c.state("status"), search: c.state("search") }
-    }
-    millet::states!(status, search);
-}
-
 #[millet::grain(name = "kit.Seeker", key = text)]
 impl Seeker {
     /// How the search stands. Watch it as a view to learn of the match.
     #[client]
     #[view]
-    async fn status(&self, _: &Ctx<Self>) -> Status {
+    async fn status(&self) -> Status {
         self.status.clone()
     }
 
     /// Enters a queue, and leaves the last match. `party` names the user's team mates, who must each name the same party.
     #[client]
     #[once]
-    async fn find(
-        &mut self,
-        ctx: &Ctx<Self>,
-        queue: String,
-        party: Vec<String>,
-    ) -> Result<(), CallError<KitError>> {
+    async fn find(&mut self, ctx: &Ctx<Self>, queue: String, party: Vec<String>) -> CallResult<(), KitError> {
         let (mode, user) = (Mode::of(ctx, &queue)?, ctx.text_key().to_owned());
         let is_waiting = matches!(*self.status, Status::Waiting { .. });
         let has_next = matches!(self.search.withdrawal, Some(Withdrawal { next: Some(_), .. }));
@@ -96,7 +84,7 @@ impl Seeker {
         check_size("the users of a party", party.len(), 1..=mode.pairing.team_size)?;
         party.iter().try_for_each(|user| user_key(user).map(drop))?;
         let place = match &mode.board {
-            Some(board) => ctx.get::<RankService>(Key::text(board)?).place(user).await?,
+            Some(board) => ctx.get::<RankService>(board).place(user).await?,
             None => None,
         };
         let rating = place.map_or(mode.default_rating, |place| place.score);
@@ -114,7 +102,7 @@ impl Seeker {
     /// Leaves the queue, or the match's room. A match that the queue has made already still arrives, and
     /// replaces a search that was begun meanwhile.
     #[client]
-    async fn leave(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn leave(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         match &*self.status {
             Status::Waiting { .. } => return self.left(ctx).await,
             Status::Matched(found) | Status::Finished(found) => {
@@ -140,7 +128,7 @@ impl Seeker {
     }
 
     /// Takes the user out of this finished match's room. The seeker sends this to itself.
-    async fn dismiss(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
+    async fn dismiss(&mut self, ctx: &Ctx<Self>, id: String) -> CallResult<(), KitError> {
         if matches!(&*self.status, Status::Finished(found) if found.id == id) {
             self.leave(ctx).await?;
         }
@@ -186,11 +174,11 @@ impl Seeker {
 
     /// Millet calls this when a session ends: the user leaves the queue.
     #[client(left)]
-    async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn left(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         if let Status::Waiting { queue } = &*self.status {
             let ticket_id = self.search.ticket_id;
             let queue = self.search.take_withdrawal().map_or_else(|| queue.clone(), |earlier| earlier.queue);
-            ctx.send::<QueueService>(Key::text(&queue)?).withdraw(ctx.text_key().to_owned(), ticket_id)?;
+            ctx.send::<QueueService>(&queue).withdraw(ctx.text_key().to_owned(), ticket_id)?;
             self.search.withdrawal = Some(Withdrawal { ticket_id, queue, next: None });
         }
         Ok(())
@@ -199,11 +187,11 @@ impl Seeker {
 
 fn enter(ctx: &Ctx<Seeker>, queue: &str, ticket: Ticket) -> Result<Search, PlatformError> {
     let search = Search { ticket_id: ticket.id, ..Search::default() };
-    ctx.send::<QueueService>(Key::text(queue)?).enter(ctx.text_key().to_owned(), ticket)?;
+    ctx.send::<QueueService>(queue).enter(ctx.text_key().to_owned(), ticket)?;
     Ok(search)
 }
 
 fn finished(ctx: &Ctx<Seeker>, found: Match) -> Result<Status, PlatformError> {
-    ctx.send_after::<SeekerService>(ctx.key().clone(), RESULT_TIME).dismiss(found.id.clone())?;
+    ctx.send_after::<Seeker>(ctx.key(), RESULT_TIME).dismiss(found.id.clone())?;
     Ok(Status::Finished(found))
 }

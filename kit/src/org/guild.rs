@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, mem::take, time::Duration};
 
-use millet::{Table, data::DataCtx, prelude::*};
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::roster::{Changes, Request, Role, Roster, Seat};
@@ -24,9 +24,14 @@ const ERASING: &str = "";
 pub(crate) struct MaxMembers(pub usize);
 
 /// The grain `kit.Org/NAME`.
+#[derive(Grain)]
+#[grain(options = sharded(), activate = Self::end_if_unused)]
 pub struct Org {
+    #[state("name")]
     name: Persistent<String>,
+    #[state("seats")]
     seats: Table<String, Seat>,
+    #[state("treasury", never_restored)]
     treasury: Persistent<Goods>,
 }
 
@@ -54,29 +59,10 @@ pub struct Details {
     pub treasury: Goods,
 }
 
-impl Grain for Org {
-    type Service = OrgService;
-    fn options() -> GrainOptions {
-        sharded()
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            name: c.state("name"),
-            seats: c.table("seats"),
-            treasury: c.state::<Goods>("treasury").never_restored(),
-        }
-    }
-    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        end_if_empty(ctx, |org| org.seats.is_empty());
-        Ok(())
-    }
-    millet::states!(name, seats, treasury);
-}
-
 #[millet::grain(name = "kit.Org", key = text)]
 impl Org {
     /// Its name, leader and size.
-    async fn summary(&self, _: &Ctx<Self>) -> Result<Summary, KitError> {
+    async fn summary(&self) -> Result<Summary, KitError> {
         let roster = self.roster();
         Ok(Summary {
             name: self.name.clone(),
@@ -87,7 +73,7 @@ impl Org {
 
     /// Its roster and treasury.
     #[outside]
-    async fn details(&self, _: &Ctx<Self>) -> Result<Details, KitError> {
+    async fn details(&self) -> Result<Details, KitError> {
         self.roster().leader()?;
         let roster = self.seats.iter().map(|(user, seat)| (user.clone(), seat.clone())).collect();
         Ok(Details { name: self.name.clone(), roster, treasury: self.treasury.clone() })
@@ -95,7 +81,7 @@ impl Org {
 
     /// Adds to the treasury, as for a prize.
     #[transaction]
-    async fn credit(&mut self, _: &Ctx<Self>, goods: Goods) -> Result<(), KitError> {
+    async fn credit(&mut self, goods: Goods) -> Result<(), KitError> {
         self.roster().leader()?;
         *self.treasury = self.treasury.plus(&goods)?;
         Ok(())
@@ -103,20 +89,20 @@ impl Org {
 
     /// Takes from the treasury, as for an upgrade that the org buys.
     #[transaction]
-    async fn debit(&mut self, _: &Ctx<Self>, goods: Goods) -> Result<(), KitError> {
+    async fn debit(&mut self, goods: Goods) -> Result<(), KitError> {
         *self.treasury = self.treasury.minus(&goods)?;
         Ok(())
     }
 
     /// For `kit.Member`, which looks for a name's key.
     #[transaction(join)]
-    async fn exists(&self, _: &Ctx<Self>) -> bool {
+    async fn exists(&self) -> bool {
         self.roster().leader().is_ok()
     }
 
     /// Refuses unless the user has at least this role.
     #[transaction]
-    async fn require(&self, _: &Ctx<Self>, user: String, role: Role) -> Result<(), KitError> {
+    async fn require(&self, user: String, role: Role) -> Result<(), KitError> {
         self.roster().require(&user, role)
     }
 
@@ -127,7 +113,7 @@ impl Org {
         ctx: &Ctx<Self>,
         actor: String,
         request: Request,
-    ) -> Result<Changes, CallError<KitError>> {
+    ) -> CallResult<Changes, KitError> {
         let changes = self.roster().decide(&actor, &request, ctx.resource::<MaxMembers>()?.0)?;
         for (user, role) in &changes {
             match *role {
@@ -143,7 +129,7 @@ impl Org {
             ctx.send::<NamesService>(ORGS).remove(Named { name: take(&mut *self.name), id })?;
             let memo = Memo::new("org_end").party(ctx.text_key());
             with_memo(ctx, user_key(&actor)?, &memo).credit(take(&mut *self.treasury)).await?;
-            ctx.send_after::<OrgService>(ctx.key().clone(), ERASE_AFTER).begin_erasure()?;
+            ctx.send_after::<Org>(ctx.key(), ERASE_AFTER).begin_erasure()?;
         }
         Ok(changes)
     }
@@ -162,7 +148,7 @@ impl Org {
     async fn begin_erasure(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if self.seats.is_empty() {
             self.seats.insert(ERASING.to_owned(), Seat { role: Role::Applicant, since_ms: now_ms(ctx) });
-            ctx.send::<OrgService>(ctx.key().clone()).finish_erasure()?;
+            ctx.send::<Org>(ctx.key()).finish_erasure()?;
         }
         Ok(())
     }
@@ -174,6 +160,11 @@ impl Org {
 }
 
 impl Org {
+    async fn end_if_unused(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |org| org.seats.is_empty());
+        Ok(())
+    }
+
     fn roster(&self) -> Roster<'_> {
         Roster(self.seats.iter().map(|(user, seat)| (user.as_str(), seat)).collect())
     }

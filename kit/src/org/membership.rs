@@ -1,6 +1,6 @@
 //! A user's side of an org. The grain's key is the actor of every method, and `#[client]` lets only that user call it.
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -18,8 +18,12 @@ use crate::{
 const MAX_FOUNDED: u32 = 500;
 
 /// The grain `kit.Member/USER`.
+#[derive(Grain)]
+#[grain(options = sharded())]
 pub struct Member {
+    #[state("membership")]
     membership: Persistent<Option<Membership>>,
+    #[state("founded")]
     founded: Persistent<u32>,
 }
 
@@ -33,23 +37,12 @@ pub struct Membership {
     pub role: Role,
 }
 
-impl Grain for Member {
-    type Service = MemberService;
-    fn options() -> GrainOptions {
-        sharded()
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { membership: c.state("membership"), founded: c.state("founded") }
-    }
-    millet::states!(membership, founded);
-}
-
 #[millet::grain(name = "kit.Member", key = text)]
 impl Member {
     /// The user's org and role. As a view, it shows when the user is accepted, promoted or kicked.
     #[client]
     #[view]
-    async fn membership(&self, _: &Ctx<Self>) -> Option<Membership> {
+    async fn membership(&self) -> Option<Membership> {
         self.membership.clone()
     }
 
@@ -60,26 +53,26 @@ impl Member {
         ctx: &Ctx<Self>,
         prefix: String,
         after: Option<Named>,
-    ) -> Result<Vec<Named>, CallError<KitError>> {
+    ) -> CallResult<Vec<Named>, KitError> {
         ctx.get::<NamesService>(ORGS).search(prefix, after).await
     }
 
     /// The leader and size of any org.
     #[client]
-    async fn summary(&self, ctx: &Ctx<Self>, name: String) -> Result<Summary, CallError<KitError>> {
+    async fn summary(&self, ctx: &Ctx<Self>, name: String) -> CallResult<Summary, KitError> {
         let (first, keys) = org_keys(&name);
         if let Some(first) = first {
-            match ctx.get::<OrgService>(Key::text(&first)?).summary().await {
+            match ctx.get::<OrgService>(&first).summary().await {
                 Err(CallError::App(KitError { code: Code::NotFound, .. })) => {}
                 answer => return answer,
             }
         }
-        ctx.get::<OrgService>(Key::text(&keys?.normal)?).summary().await
+        ctx.get::<OrgService>(&keys?.normal).summary().await
     }
 
     /// The roster and treasury of the user's org.
     #[client]
-    async fn details(&self, ctx: &Ctx<Self>) -> Result<Details, CallError<KitError>> {
+    async fn details(&self, ctx: &Ctx<Self>) -> CallResult<Details, KitError> {
         let details = self.own_org(ctx)?.details().await?;
         let is_member = details.roster.get(ctx.text_key()).is_some_and(|seat| seat.role >= Role::Member);
         Code::Forbidden.unless(is_member, "only members see the details")?;
@@ -90,7 +83,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn found(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+    async fn found(&mut self, ctx: &Ctx<Self>, name: String) -> CallResult<(), KitError> {
         self.check_free()?;
         Code::Limit.unless(*self.founded < MAX_FOUNDED, "you have founded too many orgs; apply to one")?;
         *self.founded += 1;
@@ -106,7 +99,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn apply(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+    async fn apply(&mut self, ctx: &Ctx<Self>, name: String) -> CallResult<(), KitError> {
         self.check_free()?;
         self.ask(ctx, org_key(ctx, &name).await?, Request::Apply).await
     }
@@ -115,7 +108,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn accept(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+    async fn accept(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         self.ask(ctx, self.own()?.org, Request::Accept(user)).await
     }
 
@@ -123,7 +116,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn kick(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+    async fn kick(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         self.ask(ctx, self.own()?.org, Request::Kick(user)).await
     }
 
@@ -131,12 +124,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn set_role(
-        &mut self,
-        ctx: &Ctx<Self>,
-        user: String,
-        role: Role,
-    ) -> Result<(), CallError<KitError>> {
+    async fn set_role(&mut self, ctx: &Ctx<Self>, user: String, role: Role) -> CallResult<(), KitError> {
         self.ask(ctx, self.own()?.org, Request::SetRole(user, role)).await
     }
 
@@ -144,7 +132,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn leave(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn leave(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let Ok(own) = self.own() else { return Ok(()) };
         self.ask(ctx, own.org, Request::Leave).await
     }
@@ -153,7 +141,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn deposit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> Result<(), CallError<KitError>> {
+    async fn deposit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> CallResult<(), KitError> {
         let org = self.own_org(ctx)?;
         org.require(ctx.text_key().to_owned(), Role::Member).await?;
         let memo = Memo::new("deposit").party(org.key()?.to_string());
@@ -165,12 +153,7 @@ impl Member {
     #[client]
     #[once]
     #[transaction]
-    async fn pay_out(
-        &mut self,
-        ctx: &Ctx<Self>,
-        user: String,
-        goods: Goods,
-    ) -> Result<(), CallError<KitError>> {
+    async fn pay_out(&mut self, ctx: &Ctx<Self>, user: String, goods: Goods) -> CallResult<(), KitError> {
         let org = self.own_org(ctx)?;
         let wallet = with_memo(ctx, user_key(&user)?, &Memo::new("pay_out").party(org.key()?.to_string()));
         org.require(ctx.text_key().to_owned(), Role::Leader).await?;
@@ -180,51 +163,43 @@ impl Member {
     }
 
     /// Passes the org on if this heir is banned. It follows as a send, because a transaction cannot read bans.
-    async fn check_heir(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn check_heir(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         if self.is_leader()
             && ctx.user(ctx.text_key()).status().await?.ban.is_some()
             && let Some(next) = self.own_org(ctx)?.successor().await.map_err(PlatformError::from)?
         {
-            ctx.send::<MemberService>(ctx.key().clone()).pass_on(next)?;
+            ctx.send::<Member>(ctx.key()).pass_on(next)?;
         }
         Ok(())
     }
 
     /// Makes `next` the leader, and this heir a member. The grain sends this to itself.
     #[transaction]
-    async fn pass_on(&mut self, ctx: &Ctx<Self>, next: String) -> Result<(), CallError<KitError>> {
+    async fn pass_on(&mut self, ctx: &Ctx<Self>, next: String) -> CallResult<(), KitError> {
         if self.is_leader() { self.ask(ctx, self.own()?.org, Request::PassOn(next)).await } else { Ok(()) }
     }
 
     /// For another member's transaction.
     #[transaction(join)]
-    async fn assign(&mut self, _: &Ctx<Self>, membership: Option<Membership>) {
+    async fn assign(&mut self, membership: Option<Membership>) {
         *self.membership = membership;
     }
 }
 
 impl Member {
-    async fn ask(
-        &mut self,
-        ctx: &Ctx<Self>,
-        org: String,
-        request: Request,
-    ) -> Result<(), CallError<KitError>> {
+    async fn ask(&mut self, ctx: &Ctx<Self>, org: String, request: Request) -> CallResult<(), KitError> {
         let actor = ctx.text_key();
         user_key(actor)?;
         let is_succession = matches!(request, Request::Leave | Request::PassOn(_));
-        for (user, role) in ctx.get::<OrgService>(Key::text(&org)?).change(actor.to_owned(), request).await? {
+        for (user, role) in ctx.get::<OrgService>(&org).change(actor.to_owned(), request).await? {
             if is_succession && role == Some(Role::Leader) {
-                ctx.send::<MemberService>(user_key(&user)?).check_heir()?;
+                ctx.send::<Member>(user_key(&user)?).check_heir()?;
             }
             let membership = role.map(|role| Membership { org: org.clone(), role });
             if user == actor {
                 *self.membership = membership;
             } else {
-                ctx.get::<MemberService>(user_key(&user)?)
-                    .assign(membership)
-                    .await
-                    .map_err(PlatformError::from)?;
+                ctx.get::<Member>(user_key(&user)?).assign(membership).await.map_err(PlatformError::from)?;
             }
         }
         Ok(())
@@ -238,7 +213,7 @@ impl Member {
         self.membership.clone().ok_or_else(|| Code::NotFound.error("you are in no org"))
     }
 
-    fn own_org(&self, ctx: &Ctx<Self>) -> Result<OrgRef, CallError<KitError>> {
+    fn own_org(&self, ctx: &Ctx<Self>) -> CallResult<OrgRef, KitError> {
         Ok(ctx.get::<OrgService>(Key::text(&self.own()?.org)?))
     }
 
@@ -257,7 +232,7 @@ fn org_keys(name: &str) -> (Option<String>, Result<NameKeys, KitError>) {
 }
 
 /// Within a transaction: the key of the org that has this name, or would get it.
-async fn org_key(ctx: &Ctx<Member>, name: &str) -> Result<String, CallError<KitError>> {
+async fn org_key(ctx: &Ctx<Member>, name: &str) -> CallResult<String, KitError> {
     match org_keys(name) {
         (Some(first), _) if exists(ctx, &first).await? => Ok(first),
         (Some(_), Ok(keys)) if exists(ctx, &keys.normal).await? => Ok(keys.normal),
@@ -265,6 +240,6 @@ async fn org_key(ctx: &Ctx<Member>, name: &str) -> Result<String, CallError<KitE
     }
 }
 
-async fn exists(ctx: &Ctx<Member>, key: &str) -> Result<bool, CallError<KitError>> {
-    Ok(ctx.get::<OrgService>(Key::text(key)?).exists().await.map_err(PlatformError::from)?)
+async fn exists(ctx: &Ctx<Member>, key: &str) -> CallResult<bool, KitError> {
+    Ok(ctx.get::<OrgService>(key).exists().await.map_err(PlatformError::from)?)
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millet::prelude::*;
+use millet::all::*;
 
 use super::{Rank, standings::Place};
 

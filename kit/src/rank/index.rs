@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
-use millet::{PagedTable, prelude::*};
+use millet::all::*;
 
 use crate::keys::sharded;
 
@@ -20,20 +20,12 @@ pub(crate) struct KeepsIndex(pub bool);
 /// A user, a hash of the board's key, and a season. The key itself may be too long.
 type RowId = (String, u64, u64);
 
+#[derive(Grain)]
+#[grain(options = sharded())]
 pub struct ScoreIndex {
+    // Few rows are read twice.
+    #[state("boards", cache_bytes(16 << 10))]
     boards: PagedTable<RowId, String>,
-}
-
-impl Grain for ScoreIndex {
-    type Service = ScoreIndexService;
-    fn options() -> GrainOptions {
-        sharded()
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        // Few rows are read twice.
-        Self { boards: c.paged_table("boards").cache_bytes(16 << 10) }
-    }
-    millet::states!(boards);
 }
 
 #[millet::grain(name = "kit.ScoreIndex", key = int)]
@@ -41,7 +33,6 @@ impl ScoreIndex {
     /// Notes whether a board has these entries, each a season and a user.
     async fn record(
         &mut self,
-        _: &Ctx<Self>,
         board: String,
         entries: Vec<(u64, String)>,
         exist: bool,
@@ -55,7 +46,7 @@ impl ScoreIndex {
         }
     }
 
-    async fn boards(&self, _: &Ctx<Self>, user: String) -> Result<BTreeSet<String>, PlatformError> {
+    async fn boards(&self, user: String) -> Result<BTreeSet<String>, PlatformError> {
         Ok(self.page(&user).await?.1)
     }
 
@@ -63,10 +54,10 @@ impl ScoreIndex {
     async fn remove_scores(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), PlatformError> {
         let (ids, boards) = self.page(&user).await?;
         for board in boards {
-            ctx.send::<super::RankService>(Key::text(&board)?).remove(user.clone())?;
+            ctx.send::<super::RankService>(&board).remove(user.clone())?;
         }
         if ids.len() == PAGE_ROWS {
-            ctx.send::<ScoreIndexService>(ctx.key().clone()).remove_scores(user)?;
+            ctx.send::<ScoreIndex>(ctx.key()).remove_scores(user)?;
         }
         self.boards.remove_all(ids).await
     }
@@ -106,7 +97,7 @@ fn send(ctx: &Ctx<impl Grain>, entries: Vec<(u64, String)>, exist: bool) -> Resu
     let mut buckets = BTreeMap::<_, Vec<_>>::new();
     entries.into_iter().for_each(|entry| buckets.entry(bucket(&entry.1)).or_default().push(entry));
     buckets.into_iter().try_for_each(|(bucket, entries)| {
-        ctx.send::<ScoreIndexService>(bucket).record(ctx.text_key().to_owned(), entries, exist)
+        ctx.send::<ScoreIndex>(bucket).record(ctx.text_key().to_owned(), entries, exist)
     })
 }
 

@@ -22,9 +22,8 @@ pub use board::{Board, Winner};
 use calendar::{CALENDAR, Calendar, Indexed};
 use futures::future::try_join_all;
 use millet::{
-    Table,
+    all::*,
     data::{DataCtx, DataError},
-    prelude::*,
 };
 use moving::Moving;
 use season::{Home, Season};
@@ -111,12 +110,7 @@ impl Grain for Rank {
 #[millet::grain(name = "kit.Rank", key = text)]
 impl Rank {
     /// Counts a score, and returns the user's place. From a grain, send it: then it counts exactly once.
-    async fn submit(
-        &mut self,
-        ctx: &Ctx<Self>,
-        user: String,
-        score: i64,
-    ) -> Result<Place, CallError<KitError>> {
+    async fn submit(&mut self, ctx: &Ctx<Self>, user: String, score: i64) -> CallResult<Place, KitError> {
         user_key(&user)?;
         let (board, season, home, standings) = self.open_season(ctx).await?;
         let (is_lowest_first, entry_count) = (season.is_lowest_first, season.entry_count());
@@ -136,18 +130,14 @@ impl Rank {
         id: String,
         user: String,
         score: i64,
-    ) -> Result<Place, CallError<KitError>> {
+    ) -> CallResult<Place, KitError> {
         let _ = id;
         self.submit(ctx, user, score).await
     }
 
     /// Replaces the scores of up to 4,000 users, and returns how many from the start of the list it has taken. Call it
     /// again with the rest.
-    async fn import(
-        &mut self,
-        ctx: &Ctx<Self>,
-        scores: Vec<(String, i64)>,
-    ) -> Result<usize, CallError<KitError>> {
+    async fn import(&mut self, ctx: &Ctx<Self>, scores: Vec<(String, i64)>) -> CallResult<usize, KitError> {
         check_size("the scores of an import", scores.len(), 1..=IMPORT_SCORES)?;
         scores.iter().try_for_each(|(user, _)| user_key(user).map(drop))?;
         let (_, season, home, standings) = self.open_season(ctx).await?;
@@ -159,7 +149,7 @@ impl Rank {
     }
 
     /// Removes a user from all seasons.
-    async fn remove(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+    async fn remove(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         user_key(&user)?;
         let numbers: Vec<u64> = self.seasons.iter().map(|(number, _)| *number).collect();
         for number in numbers {
@@ -172,7 +162,7 @@ impl Rank {
             self.check_index(ctx)?;
             if self.has_retired_buckets() {
                 // The timer that discards them would not outlive a crash.
-                ctx.send::<RankService>(ctx.key().clone()).settle()?;
+                ctx.send::<Rank>(ctx.key()).settle()?;
             }
         }
         Ok(())
@@ -181,45 +171,39 @@ impl Rank {
     /// The first places of the current season, up to 100.
     #[client(any)]
     #[outside]
-    async fn top(&self, ctx: &Ctx<Self>, limit: usize) -> Result<Vec<Place>, CallError<KitError>> {
-        self.page(ctx, self.current(), 0, limit).await
+    async fn top(&self, limit: usize) -> CallResult<Vec<Place>, KitError> {
+        self.page(self.current(), 0, limit).await
     }
 
     /// The calling user's place in the current season.
     #[client(any)]
-    async fn mine(&self, ctx: &Ctx<Self>) -> Result<Option<Place>, CallError<KitError>> {
-        self.place(ctx, calling_user(ctx)?.to_owned()).await
+    async fn mine(&self, ctx: &Ctx<Self>) -> CallResult<Option<Place>, KitError> {
+        self.place(calling_user(ctx)?.to_owned()).await
     }
 
     /// A user's place in the current season.
     #[client(any)]
     #[outside]
-    async fn place(&self, ctx: &Ctx<Self>, user: String) -> Result<Option<Place>, CallError<KitError>> {
-        self.place_in(ctx, self.current(), user).await
+    async fn place(&self, user: String) -> CallResult<Option<Place>, KitError> {
+        self.place_in(self.current(), user).await
     }
 
     /// A user's place, with `reach` places before and after it, up to 49. Empty if the user has no score.
     #[client(any)]
     #[outside]
-    async fn around(
-        &self,
-        ctx: &Ctx<Self>,
-        user: String,
-        reach: usize,
-    ) -> Result<Vec<Place>, CallError<KitError>> {
+    async fn around(&self, user: String, reach: usize) -> CallResult<Vec<Place>, KitError> {
         check_size("the reach", reach, 0..=(PAGE_PLACES - 1) / 2)?;
-        let Some(Place { rank, .. }) = self.place(ctx, user).await? else { return Ok(Vec::new()) };
+        let Some(Place { rank, .. }) = self.place(user).await? else { return Ok(Vec::new()) };
         let ahead = (rank - 1).min(reach as u64);
-        self.page(ctx, self.current(), rank - 1 - ahead, ahead as usize + 1 + reach).await
+        self.page(self.current(), rank - 1 - ahead, ahead as usize + 1 + reach).await
     }
 
     /// The places of up to 100 users, such as friends, best first. Users without a score are left out.
     #[client(any)]
     #[outside]
-    async fn among(&self, ctx: &Ctx<Self>, users: Vec<String>) -> Result<Vec<Place>, CallError<KitError>> {
+    async fn among(&self, users: Vec<String>) -> CallResult<Vec<Place>, KitError> {
         check_size("the number of users", users.len(), 0..=PAGE_PLACES)?;
-        let found =
-            try_join_all(BTreeSet::from_iter(users).into_iter().map(|user| self.place(ctx, user))).await?;
+        let found = try_join_all(BTreeSet::from_iter(users).into_iter().map(|user| self.place(user))).await?;
         let mut places: Vec<Place> = found.into_iter().flatten().collect();
         places.sort_by_key(|place| place.rank);
         Ok(places)
@@ -245,13 +229,7 @@ impl Rank {
     /// Up to 100 places of any season, after the first `skip`. A season that is not kept is empty.
     #[client(any)]
     #[outside]
-    async fn page(
-        &self,
-        _: &Ctx<Self>,
-        season: u64,
-        skip: u64,
-        limit: usize,
-    ) -> Result<Vec<Place>, CallError<KitError>> {
+    async fn page(&self, season: u64, skip: u64, limit: usize) -> CallResult<Vec<Place>, KitError> {
         check_size("the limit", limit, 1..=PAGE_PLACES)?;
         let Some(season) = self.season(season)? else { return Ok(Vec::new()) };
         Ok(self.standings.places(season, skip, limit).await?)
@@ -260,12 +238,7 @@ impl Rank {
     /// A user's place in any season.
     #[client(any)]
     #[outside]
-    async fn place_in(
-        &self,
-        _: &Ctx<Self>,
-        season: u64,
-        user: String,
-    ) -> Result<Option<Place>, CallError<KitError>> {
+    async fn place_in(&self, season: u64, user: String) -> CallResult<Option<Place>, KitError> {
         user_key(&user)?;
         let Some(season) = self.season(season)? else { return Ok(None) };
         Ok(self.standings.place(season, user).await?)
@@ -273,7 +246,7 @@ impl Rank {
 
     /// Ends this season now. False if it is not the current one, so a repeat ends no second season.
     #[idempotent]
-    async fn reset(&mut self, ctx: &Ctx<Self>, season: u64) -> Result<bool, CallError<KitError>> {
+    async fn reset(&mut self, ctx: &Ctx<Self>, season: u64) -> CallResult<bool, KitError> {
         self.catch_up(ctx).await?;
         if season != self.current() {
             return Ok(false);
@@ -283,7 +256,7 @@ impl Rank {
     }
 
     /// The board's reminder calls this.
-    async fn reset_on_schedule(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn reset_on_schedule(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let Some(due_ms) = ctx.reminded().map(|reminded| unix_ms(reminded.due)) else { return Ok(()) };
         // The reminder's node may have a clock that is ahead.
         Ok(self.follow(ctx, self.idle_cron(), Some(due_ms), now_ms(ctx).max(due_ms))?)
@@ -291,9 +264,9 @@ impl Rank {
 
     /// One step of the board's own work: rewards first, then old rows, then the index. The board sends this to itself
     /// until nothing is left, so other calls run between the steps, and a crash loses none.
-    async fn settle(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn settle(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         if self.reward_some(ctx).await? || self.purge_some(ctx).await? || self.index_some(ctx).await? {
-            ctx.send::<RankService>(ctx.key().clone()).settle()?;
+            ctx.send::<Rank>(ctx.key()).settle()?;
         }
         Ok(())
     }
@@ -312,7 +285,7 @@ impl Rank {
     async fn open_season(
         &mut self,
         ctx: &Ctx<Self>,
-    ) -> Result<(&Board, &mut Season, Home, &mut Standings), CallError<KitError>> {
+    ) -> CallResult<(&Board, &mut Season, Home, &mut Standings), KitError> {
         self.catch_up(ctx).await?;
         self.check_index(ctx)?;
         self.check_homes(ctx);

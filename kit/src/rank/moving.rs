@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::all::*;
 
 use super::{
     Rank,

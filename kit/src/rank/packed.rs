@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures::future::maybe_done;
-use millet::{PagedTable, RowValue, prelude::*};
+use millet::{RowValue, all::*};
 use serde::{Deserialize, Serialize};
 
 use super::{

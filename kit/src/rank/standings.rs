@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::future::try_join_all;
-use millet::{PagedTable, RowKey, RowValue, Table, prelude::*};
+use millet::{RowKey, RowValue, all::*};
 use serde::{Deserialize, Serialize};
 
 use super::{

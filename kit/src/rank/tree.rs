@@ -3,7 +3,7 @@
 
 use std::mem::take;
 
-use millet::{PagedTable, RowValue, prelude::*};
+use millet::{RowValue, all::*};
 use serde::{Deserialize, Serialize};
 
 const DAMAGED: &str = "the board's tables disagree; restore the board from a backup, or erase it";

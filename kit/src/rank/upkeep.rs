@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use millet::{prelude::*, reminders::Schedule};
+use millet::{all::*, reminders::Schedule};
 
 use super::{
     Place, Rank, RankService, Winner,
@@ -38,7 +38,7 @@ impl Rank {
     }
 
     /// Ends a season that is overdue, before anything else changes it.
-    pub(super) async fn catch_up(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    pub(super) async fn catch_up(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let cron = declared(&self.board)?.cron.as_ref();
         if self.calendar.is_current(cron, now_ms(ctx)) {
             return Ok(());
@@ -73,7 +73,7 @@ impl Rank {
     }
 
     pub(super) fn end_season(&mut self, ctx: &Ctx<Self>, end_ms: u64) -> Result<(), PlatformError> {
-        ctx.send::<RankService>(ctx.key().clone()).settle()?;
+        ctx.send::<RankService>(ctx.key()).settle()?;
         let number = self.current();
         if let Some(ended) = self.seasons.get_mut(&number) {
             ended.ended_ms = Some(end_ms);
@@ -84,7 +84,7 @@ impl Rank {
     }
 
     /// False if no ended season owes a reward.
-    pub(super) async fn reward_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, CallError<KitError>> {
+    pub(super) async fn reward_some(&mut self, ctx: &Ctx<Self>) -> CallResult<bool, KitError> {
         let board = declared(&self.board)?;
         let owing = self
             .seasons
@@ -112,7 +112,7 @@ impl Rank {
     }
 
     /// False if no row is retired, or older than the archive.
-    pub(super) async fn purge_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, CallError<KitError>> {
+    pub(super) async fn purge_some(&mut self, ctx: &Ctx<Self>) -> CallResult<bool, KitError> {
         let oldest = self.current().saturating_sub(declared(&self.board)?.archive);
         if self.has_retired_buckets()
             || self.seasons.range(..oldest).any(|(_, season)| season.packed.is_some())
@@ -137,7 +137,7 @@ impl Rank {
             Indexed::All | Indexed::UpTo(_) | Indexed::BeforeSlot(_) if missed.is_empty() => return Ok(()),
             _ if self.standings.is_empty() => Indexed::All,
             _ => {
-                ctx.send::<RankService>(ctx.key().clone()).settle()?;
+                ctx.send::<RankService>(ctx.key()).settle()?;
                 Indexed::UpTo(Default::default())
             }
         };
@@ -183,7 +183,7 @@ impl Rank {
         if reminder_ms.is_none() && cron.is_some() && self.calendar.cron == cron {
             set_reminder(ctx, cron.as_ref())?;
             // What has lost the reminder has lost the messages too.
-            ctx.send::<RankService>(ctx.key().clone()).settle()?;
+            ctx.send::<RankService>(ctx.key()).settle()?;
         }
         if !self.calendar.is_current(cron.as_ref(), now_ms(ctx)) {
             self.follow(ctx, cron, reminder_ms, now_ms(ctx))?;

@@ -2,7 +2,7 @@
 //!
 //! The head is a row, and not a state, so that a usual change of a wallet takes only two of a commit's parts.
 
-use millet::{PagedTable, prelude::*};
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{Amounts, LedgerEntry, LedgerFilter, Memo};
@@ -94,7 +94,7 @@ pub(super) async fn reversed_by(
     select(ledger, &|entry| entry.reversed_by == Some(by.id)).await
 }
 
-pub(super) async fn entry(ledger: &Ledger, id: u64) -> Result<LedgerEntry, CallError<KitError>> {
+pub(super) async fn entry(ledger: &Ledger, id: u64) -> CallResult<LedgerEntry, KitError> {
     let missing = || Code::NotFound.error(format!("the ledger has no entry {id}, or keeps it no longer"));
     Ok(ledger.get(&id).await?.and_then(LedgerRow::into_entry).ok_or_else(missing)?)
 }
@@ -109,10 +109,7 @@ pub(super) async fn page(
 }
 
 /// The selected entries, oldest first. Nodes' clocks differ, so it reads all entries.
-pub(super) async fn search(
-    ledger: &Ledger,
-    filter: &LedgerFilter,
-) -> Result<Vec<LedgerEntry>, CallError<KitError>> {
+pub(super) async fn search(ledger: &Ledger, filter: &LedgerFilter) -> CallResult<Vec<LedgerEntry>, KitError> {
     if let Some(ms) = head(ledger).await?.removed_until_ms.filter(|ms| *ms >= filter.from_ms) {
         let why = format!("the ledger no longer keeps its entries up to the time {ms}; give a later from_ms");
         return Err(Code::Limit.error(why).into());

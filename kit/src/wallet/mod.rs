@@ -9,7 +9,7 @@ pub use amounts::Amounts;
 use entry::NOTE_BYTES;
 pub use entry::{LedgerEntry, LedgerFilter, Memo};
 use ledger::{Ledger, Posting};
-use millet::{PagedTable, callers::CallerCtx, prelude::*};
+use millet::all::*;
 
 use crate::{Code, Goods, KitError, clock::now_ms, error::check_size, goods::HELD_KINDS, keys::sharded};
 
@@ -30,85 +30,65 @@ const REINSTATEMENT: &str = "reinstatement";
 pub(crate) struct KeptEntries(pub u64);
 
 /// The grain `kit.Wallet/USER`.
+#[derive(Grain)]
+#[grain(options = sharded())]
 pub struct Wallet {
+    // Every change saves `goods`, so a transaction needs to check only that.
+    #[state("goods", never_restored)]
     goods: Persistent<Goods>,
+    #[state("receipts", never_restored, unchecked)]
     receipts: PagedTable<String, Goods>,
     /// A state of its own, which a node of 0.1.1 leaves alone. Such a node can add goods of a kind that is owed.
+    #[state("debt", never_restored, unchecked)]
     debt: Persistent<Goods>,
+    #[state("ledger", never_restored, unchecked, cache_bytes(LEDGER_CACHE_BYTES))]
     ledger: Ledger,
-}
-
-impl Grain for Wallet {
-    type Service = WalletService;
-    fn options() -> GrainOptions {
-        sharded()
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        // Every change saves `goods`, so a transaction needs to check only that.
-        Self {
-            goods: c.state::<Goods>("goods").never_restored(),
-            receipts: c.paged_table("receipts").never_restored().unchecked(),
-            debt: c.state::<Goods>("debt").never_restored().unchecked(),
-            ledger: c.paged_table("ledger").never_restored().unchecked().cache_bytes(LEDGER_CACHE_BYTES),
-        }
-    }
-    millet::states!(goods, receipts, debt, ledger);
 }
 
 #[millet::grain(name = "kit.Wallet", key = text)]
 impl Wallet {
     /// The view of what the user has.
     #[view]
-    async fn goods(&self, _: &Ctx<Self>) -> Goods {
+    async fn goods(&self) -> Goods {
         self.net().goods()
     }
 
     /// What the user has, also within a transaction.
     #[client]
     #[transaction]
-    async fn balance(&self, _: &Ctx<Self>) -> Result<Goods, KitError> {
+    async fn balance(&self) -> Result<Goods, KitError> {
         Ok(self.net().goods())
     }
 
     /// What the user owes after a reversal. Credits of that kind pay it off first.
     #[client]
     #[transaction]
-    async fn debt(&self, _: &Ctx<Self>) -> Result<Goods, KitError> {
+    async fn debt(&self) -> Result<Goods, KitError> {
         Ok(self.net().debt())
     }
 
     /// Adds goods. Send it, or call it in a transaction.
     #[transaction]
-    async fn credit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> Result<(), CallError<KitError>> {
+    async fn credit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> CallResult<(), KitError> {
         self.add(ctx, &goods, implied_memo(ctx, "credit")).await
     }
 
     /// Takes all of these goods, or refuses with `Insufficient`.
     #[transaction]
-    async fn debit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> Result<(), CallError<KitError>> {
+    async fn debit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> CallResult<(), KitError> {
         self.take(ctx, &goods, implied_memo(ctx, "debit")).await
     }
 
     /// As `credit`, and tells the ledger why.
     #[transaction]
-    async fn credit_for(
-        &mut self,
-        ctx: &Ctx<Self>,
-        goods: Goods,
-        memo: Memo,
-    ) -> Result<(), CallError<KitError>> {
+    async fn credit_for(&mut self, ctx: &Ctx<Self>, goods: Goods, memo: Memo) -> CallResult<(), KitError> {
         memo.check()?;
         self.add(ctx, &goods, memo).await
     }
 
     /// As `debit`, and tells the ledger why.
     #[transaction]
-    async fn debit_for(
-        &mut self,
-        ctx: &Ctx<Self>,
-        goods: Goods,
-        memo: Memo,
-    ) -> Result<(), CallError<KitError>> {
+    async fn debit_for(&mut self, ctx: &Ctx<Self>, goods: Goods, memo: Memo) -> CallResult<(), KitError> {
         memo.check()?;
         self.take(ctx, &goods, memo).await
     }
@@ -116,12 +96,7 @@ impl Wallet {
     /// Credits a purchase. False if this wallet has ever seen the receipt; nothing is added then.
     #[idempotent]
     #[transaction]
-    async fn redeem(
-        &mut self,
-        ctx: &Ctx<Self>,
-        receipt: String,
-        goods: Goods,
-    ) -> Result<bool, CallError<KitError>> {
+    async fn redeem(&mut self, ctx: &Ctx<Self>, receipt: String, goods: Goods) -> CallResult<bool, KitError> {
         check_size("the bytes of a receipt", receipt.len(), 1..=RECEIPT_BYTES)?;
         Code::Invalid
             .unless(!goods.is_empty(), "a purchase needs goods; this call has not used the receipt")?;
@@ -144,11 +119,7 @@ impl Wallet {
 
     /// Up to 20 entries, newest first. For more, pass the last id as `before`.
     #[transaction]
-    async fn ledger(
-        &self,
-        _: &Ctx<Self>,
-        before: Option<u64>,
-    ) -> Result<Vec<LedgerEntry>, CallError<KitError>> {
+    async fn ledger(&self, before: Option<u64>) -> CallResult<Vec<LedgerEntry>, KitError> {
         Ok(ledger::page(&self.ledger, before.unwrap_or(u64::MAX), PAGE_ENTRIES).await?)
     }
 
@@ -160,7 +131,7 @@ impl Wallet {
         ctx: &Ctx<Self>,
         id: u64,
         reason: String,
-    ) -> Result<LedgerEntry, CallError<KitError>> {
+    ) -> CallResult<LedgerEntry, KitError> {
         let entry = ledger::entry(&self.ledger, id).await?;
         if let Some(by) = entry.reversed_by {
             return Err(Code::Conflict
@@ -191,7 +162,7 @@ impl Wallet {
         wrong: LedgerFilter,
         instead: Amounts,
         reason: String,
-    ) -> Result<Option<LedgerEntry>, CallError<KitError>> {
+    ) -> CallResult<Option<LedgerEntry>, KitError> {
         let memo = reasoned_memo(ctx, "correction", reason)?;
         wrong.check()?;
         instead.check()?;
@@ -214,23 +185,18 @@ impl Wallet {
         Amounts::of(&self.goods).minus(&Amounts::of(&self.debt))
     }
 
-    async fn add(&mut self, ctx: &Ctx<Self>, goods: &Goods, memo: Memo) -> Result<(), CallError<KitError>> {
+    async fn add(&mut self, ctx: &Ctx<Self>, goods: &Goods, memo: Memo) -> CallResult<(), KitError> {
         goods.check(HELD_KINDS)?;
         self.change(ctx, Amounts::of(goods), memo).await
     }
 
-    async fn take(&mut self, ctx: &Ctx<Self>, goods: &Goods, memo: Memo) -> Result<(), CallError<KitError>> {
+    async fn take(&mut self, ctx: &Ctx<Self>, goods: &Goods, memo: Memo) -> CallResult<(), KitError> {
         self.net().goods().minus(goods)?;
         self.change(ctx, Amounts::of(goods).negated(), memo).await
     }
 
     /// An empty change has no entry, so a user without goods cannot make the ledger grow.
-    async fn change(
-        &mut self,
-        ctx: &Ctx<Self>,
-        change: Amounts,
-        memo: Memo,
-    ) -> Result<(), CallError<KitError>> {
+    async fn change(&mut self, ctx: &Ctx<Self>, change: Amounts, memo: Memo) -> CallResult<(), KitError> {
         if !change.is_empty() {
             self.post(ctx, Posting { change, memo, reverses: Vec::new() }).await?;
         }
@@ -243,7 +209,7 @@ impl Wallet {
         wrong: Vec<LedgerEntry>,
         instead: &Amounts,
         memo: Memo,
-    ) -> Result<LedgerEntry, CallError<KitError>> {
+    ) -> CallResult<LedgerEntry, KitError> {
         let change =
             wrong.iter().fold(Amounts::default(), |sum, entry| sum.plus(&instead.minus(&entry.change)));
         let reverses = wrong.iter().map(|entry| entry.id).collect();
@@ -253,7 +219,7 @@ impl Wallet {
     }
 
     /// Makes a change with its entry. It refuses before it changes anything, so a transaction can go on.
-    async fn post(&mut self, ctx: &Ctx<Self>, posting: Posting) -> Result<LedgerEntry, CallError<KitError>> {
+    async fn post(&mut self, ctx: &Ctx<Self>, posting: Posting) -> CallResult<LedgerEntry, KitError> {
         let before = self.net();
         let after = before.plus(&posting.change);
         after.check()?;
@@ -264,7 +230,7 @@ impl Wallet {
     }
 
     /// The one place that changes goods and debt.
-    async fn hold(&mut self, ctx: &Ctx<Self>, after: &Amounts) -> Result<(), CallError<KitError>> {
+    async fn hold(&mut self, ctx: &Ctx<Self>, after: &Amounts) -> CallResult<(), KitError> {
         *self.goods = after.goods();
         // Also if only the debt changes: its version stands for the whole wallet.
         self.goods.save(ctx).await?;
@@ -279,7 +245,7 @@ impl Wallet {
 /// upgrade the wallet may be on a node of 0.1.1. Such a node ignores the request context.
 pub(crate) fn with_memo(ctx: &Ctx<impl Grain>, user: Key, memo: &Memo) -> WalletRef {
     let json = serde_json::to_string(memo).expect("a memo is plain text");
-    (*ctx.get::<WalletService>(user)).clone().with_context(MEMO_ENTRY, json).into()
+    (*ctx.get::<Wallet>(user)).clone().with_context(MEMO_ENTRY, json).into()
 }
 
 /// The memo of [`with_memo`], or else one with this cause.
