@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use millet::{TimerHandle, data::DataCtx, prelude::*};
+use millet::{TimerHandle, all::*};
 use millet_kit::{matchmaking::SeekerService, rank::RankService, wallet::WalletService};
 use serde::{Deserialize, Serialize};
 
@@ -87,13 +87,13 @@ impl Duel {
     /// Activates a match that nobody watches, so it ends also after a crash.
     async fn wake(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if self.round.is_running {
-            ctx.send_after::<DuelService>(ctx.key().clone(), Duration::from_secs(60)).wake()?;
+            ctx.send_after::<Duel>(ctx.key(), Duration::from_secs(60)).wake()?;
         }
         Ok(())
     }
 
     #[view(room = "match:{key}")]
-    async fn scene(&self, _: &Ctx<Self>) -> Scene {
+    async fn scene(&self) -> Scene {
         Scene { round: self.round.clone(), motion: self.motion.clone(), node: self.node }
     }
 
@@ -110,9 +110,8 @@ impl Duel {
         let scores = self.round.scores;
         for (seat, user) in self.round.users.iter().enumerate() {
             let bonus = if scores[seat] > scores[1 - seat] { WINNER_POINTS } else { 0 };
-            ctx.send::<RankService>(Key::text(BOARD)?)
-                .submit(user.clone(), i64::from(scores[seat]) + bonus)?;
-            ctx.send::<SeekerService>(Key::text(user)?).finish(ctx.text_key().to_owned())?;
+            ctx.send::<RankService>(BOARD).submit(user.clone(), i64::from(scores[seat]) + bonus)?;
+            ctx.send::<SeekerService>(user).finish(ctx.text_key().to_owned())?;
         }
         ctx.expire_after(RESULT_TIME).await
     }
@@ -134,7 +133,7 @@ impl Duel {
         if !self.round.is_running {
             self.timer.take().into_iter().for_each(|timer| timer.cancel());
         } else if self.motion.ticks_left == 0 || self.round.scores.contains(&GEMS_TO_WIN) {
-            ctx.send::<DuelService>(ctx.key().clone()).settle()?;
+            ctx.send::<Duel>(ctx.key()).settle()?;
             self.round.is_running = false;
         } else {
             self.motion.ticks_left -= 1;
@@ -156,7 +155,7 @@ impl Duel {
         };
         if at.distance(gem) <= REACH {
             if let Some(user) = user {
-                ctx.send::<WalletService>(Key::text(user)?).credit(kind.goods())?;
+                ctx.send::<WalletService>(user).credit(kind.goods())?;
             }
             self.round.scores[seat] += 1;
             self.round.gems[slot].1 = Point::scattered(ctx.random_u64());

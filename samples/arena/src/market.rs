@@ -1,7 +1,7 @@
 //! Trades, as transactions over the market and the kit's wallets. An offered gem is held by the market.
 //! Each change is `#[once]`, so the SDK repeats it through a crash.
 
-use millet::prelude::*;
+use millet::all::*;
 use millet_kit::{
     Code, KitError,
     rank::RankService,
@@ -26,23 +26,18 @@ pub struct Offer {
     want: Kind,
 }
 
+#[derive(Grain)]
 pub struct Market {
+    #[state("offers")]
     offers: Persistent<Vec<Offer>>,
+    #[state("last_id")]
     last_id: Persistent<u64>,
-}
-
-impl Grain for Market {
-    type Service = MarketService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { offers: c.state("offers"), last_id: c.state("last_id") }
-    }
-    millet::states!(offers, last_id);
 }
 
 #[millet::grain(name = "arena.Market", key = int)]
 impl Market {
     #[view(room = "everybody")]
-    async fn offers(&self, _: &Ctx<Self>) -> Vec<Offer> {
+    async fn offers(&self) -> Vec<Offer> {
         self.offers.clone()
     }
 
@@ -50,7 +45,7 @@ impl Market {
     #[client(any)]
     #[once]
     #[transaction]
-    async fn offer(&mut self, ctx: &Ctx<Self>, give: Kind, want: Kind) -> Result<(), CallError<KitError>> {
+    async fn offer(&mut self, ctx: &Ctx<Self>, give: Kind, want: Kind) -> CallResult<(), KitError> {
         wallet(ctx, caller(ctx))?.debit(give.goods()).await?;
         *self.last_id += 1;
         self.offers.push(Offer { id: *self.last_id, seller: caller(ctx).to_owned(), give, want });
@@ -65,7 +60,7 @@ impl Market {
     #[client(any)]
     #[once]
     #[transaction]
-    async fn take(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), CallError<KitError>> {
+    async fn take(&mut self, ctx: &Ctx<Self>, id: u64) -> CallResult<(), KitError> {
         let index = self.offers.iter().position(|offer| offer.id == id);
         let offer = self.offers.remove(index.ok_or(Code::NotFound.error("this offer is gone"))?);
         if offer.seller != caller(ctx) {
@@ -79,11 +74,11 @@ impl Market {
     #[client(any)]
     #[once]
     #[transaction]
-    async fn sell_set(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+    async fn sell_set(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         for kind in KINDS {
             wallet(ctx, caller(ctx))?.debit(kind.goods()).await?;
         }
-        Ok(ctx.send::<RankService>(Key::text(BOARD)?).submit(caller(ctx).to_owned(), SET_POINTS)?)
+        Ok(ctx.send::<RankService>(BOARD).submit(caller(ctx).to_owned(), SET_POINTS)?)
     }
 }
 

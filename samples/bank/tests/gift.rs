@@ -2,52 +2,46 @@
 
 use std::time::Duration;
 
-use millet::{Ran, core::store::StoreError, prelude::*, testing::*};
+use millet::{Ran, all::*, core::store::StoreError, testing::*};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
+#[derive(Grain)]
 struct Knight {
+    #[state("swords")]
     swords: Persistent<i64>,
-}
-
-impl Grain for Knight {
-    type Service = KnightService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { swords: c.state("swords") }
-    }
-    millet::states!(swords);
 }
 
 #[millet::grain(name = "gift.Knight", key = int)]
 impl Knight {
     async fn give_carelessly(&mut self, ctx: &Ctx<Self>, to: u64) -> Result<(), PlatformError> {
         *self.swords -= 1;
-        Ok(ctx.get::<KnightService>(to).receive().await?)
+        Ok(ctx.get::<Knight>(to).receive().await?)
     }
 
     #[transaction]
     async fn give(&mut self, ctx: &Ctx<Self>, to: u64) -> Result<(), PlatformError> {
         *self.swords -= 1;
-        Ok(ctx.get::<KnightService>(to).receive().await?)
+        Ok(ctx.get::<Knight>(to).receive().await?)
     }
 
     #[transaction]
-    async fn receive(&mut self, _: &Ctx<Self>) {
+    async fn receive(&mut self) {
         *self.swords += 1;
     }
 
     async fn forge_daily(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         *self.swords += 1;
-        ctx.send_after::<KnightService>(ctx.int_key(), DAY).forge_daily()
+        ctx.send_after::<Knight>(ctx.int_key(), DAY).forge_daily()
     }
 
-    async fn swords(&self, _: &Ctx<Self>) -> i64 {
+    async fn swords(&self) -> i64 {
         *self.swords
     }
 }
 
 async fn one_sword_stays_one(trial: &Trial, give: impl AsyncFn(&KnightRef)) {
-    let (ada, bob) = (trial.get::<KnightService>(1), trial.get::<KnightService>(2));
+    let (ada, bob) = (trial.get::<Knight>(1), trial.get::<Knight>(2));
     assert_eq!((ada.receive().await, bob.swords().await), (Ok(()), Ok(0)));
     trial.with_crash(give(&ada)).await;
     let swords = eventually(async || Some(ada.swords().await.ok()? + bob.swords().await.ok()?)).await;
@@ -81,7 +75,7 @@ async fn a_failure_names_the_point_that_repeats_it() {
 #[tokio::test(start_paused = true)]
 async fn a_gift_whose_answer_is_lost_has_happened() {
     let cluster = Cluster::start(1, |node| node.grain::<Knight>()).await.unwrap();
-    let (ada, bob) = (cluster.get::<KnightService>(1), cluster.get::<KnightService>(2));
+    let (ada, bob) = (cluster.get::<Knight>(1), cluster.get::<Knight>(2));
     ada.receive().await.unwrap();
 
     let _trap = cluster.inject(Writes::of::<KnightService>(2), StoreFault::LoseAnswer);
@@ -106,10 +100,10 @@ async fn each_fault_does_to_its_write_what_it_says() {
     ] {
         let mut cluster = Cluster::start(1, |node| node.grain::<Knight>()).await.unwrap();
         let caller = cluster.add_caller().await.unwrap();
-        let knight = |key: u64| cluster.node(caller).get::<KnightService>(key);
+        let knight = |key: u64| cluster.node(caller).get::<Knight>(key);
         let trap = cluster.inject(Writes::of::<KnightService>(1).skip(1), fault.clone());
         assert_eq!((knight(2).receive().await, knight(1).receive().await), (Ok(()), Ok(())));
-        assert_eq!(cluster.node_of::<KnightService>(1).await, Some(0));
+        assert_eq!(cluster.node_of::<Knight>(1).await, Some(0));
 
         let is_ok = tokio::time::timeout(Duration::from_secs(2), knight(1).receive()).await == Ok(Ok(()));
         let stored = cluster.store().look(&trap.hit().await.grains[0], "swords").await.unwrap();
@@ -121,7 +115,7 @@ async fn each_fault_does_to_its_write_what_it_says() {
 #[tokio::test(start_paused = true)]
 async fn the_store_can_be_slow_or_down_and_a_skipped_week_delivers_its_sends() {
     let cluster = Cluster::start(1, |node| node.grain::<Knight>()).await.unwrap();
-    let ada = cluster.get::<KnightService>(1);
+    let ada = cluster.get::<Knight>(1);
     ada.forge_daily().await.unwrap();
     cluster.skip(7 * DAY + DAY / 2).await;
     assert_eq!(ada.swords().await, Ok(8));

@@ -1,19 +1,13 @@
 //! The grain of the README, on a node of its own that keeps nothing when it stops.
 //! `cargo run -p hello` runs it; its test shows that the grain counts and that names are apart.
 
-use millet::prelude::*;
+use millet::all::*;
 
 /// Greets whoever calls, and remembers how often.
+#[derive(Grain)]
 pub struct Greeter {
+    #[state("count")]
     count: Persistent<u64>,
-}
-
-impl Grain for Greeter {
-    type Service = GreeterService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { count: c.state("count") }
-    }
-    millet::states!(count);
 }
 
 #[millet::grain(name = "hello.Greeter", key = text)]
@@ -30,7 +24,7 @@ impl Greeter {
 async fn main() -> anyhow::Result<()> {
     let node = Node::builder().in_memory().grain::<Greeter>().start().await?;
     for who in ["Ada", "Grace"] {
-        println!("{}", node.get::<GreeterService>(Key::text("porter")?).hello(who.to_owned()).await?);
+        println!("{}", node.get::<Greeter>("porter").hello(who.to_owned()).await?);
     }
     node.shutdown().await;
     Ok(())
@@ -43,7 +37,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_greeter_counts_its_own_callers_only() {
         let node = Node::builder().in_memory().grain::<Greeter>().start().await.unwrap();
-        let greeter = |key| node.get::<GreeterService>(Key::text(key).unwrap());
+        let greeter = |key: &str| node.get::<Greeter>(key);
         assert_eq!(
             greeter("porter").hello("Ada".into()).await.unwrap(),
             "porter greets Ada, caller number 1"

@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use millet::prelude::*;
+use millet::all::*;
 
 use self::pb::{
     AvatarGrain, DoorGrain, EnterRequest, Found, Moved, Nothing, RollRequest, Rolled, RollsReply, Stamp,
@@ -27,19 +27,9 @@ const COLUMNS: usize = 16;
 const ROLL: Duration = Duration::from_millis(10);
 
 /// Logs players in.
+#[derive(Grain)]
+#[grain(service = pb::Door, options = GrainOptions::sharded(SHARDS))]
 pub struct Door;
-
-impl Grain for Door {
-    type Service = pb::Door;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS)
-    }
-
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self
-    }
-}
 
 impl DoorGrain for Door {
     async fn knock(&mut self, _: &Ctx<Self>, _: Nothing) -> Result<Nothing, Refusal> {
@@ -53,24 +43,13 @@ impl DoorGrain for Door {
 }
 
 /// One user's grain.
+#[derive(Grain)]
+#[grain(service = pb::Avatar, options = GrainOptions::sharded(SHARDS))]
 pub struct Avatar {
     /// The fields of each [`Visit`].
+    #[state("visits")]
     visits: Persistent<VecDeque<(u64, bool, u64)>>,
     searches: u64,
-}
-
-impl Grain for Avatar {
-    type Service = pb::Avatar;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS)
-    }
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { visits: c.state("visits"), searches: 0 }
-    }
-
-    millet::states!(visits);
 }
 
 impl AvatarGrain for Avatar {
@@ -115,22 +94,13 @@ impl Avatar {
 }
 
 /// One table. It stores nothing: each hero's next step says where the hero stands.
+#[derive(Grain)]
+#[grain(service = pb::Table, options = GrainOptions::sharded(SHARDS))]
 pub struct Table {
     steps: u64,
+    #[init([0; COLUMNS])]
     columns: [u64; COLUMNS],
     rolls: Vec<Rolled>,
-}
-
-impl Grain for Table {
-    type Service = pb::Table;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS)
-    }
-
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self { steps: 0, columns: [0; COLUMNS], rolls: Vec::new() }
-    }
 }
 
 impl TableGrain for Table {

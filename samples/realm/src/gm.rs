@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use crate::pb::{
@@ -28,23 +28,13 @@ struct State {
 }
 
 /// The grain.
+#[derive(Grain)]
+#[grain(service = Gm, options = GrainOptions::sharded(1).mailbox(WAITING))]
 pub struct GameMaster {
+    #[state("gm")]
     state: Persistent<State>,
+    #[resource]
     json: Arc<JsonCaller>,
-}
-
-impl Grain for GameMaster {
-    type Service = Gm;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(1).mailbox(WAITING)
-    }
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { state: c.state("gm"), json: c.resource::<JsonCaller>() }
-    }
-
-    millet::states!(state);
 }
 
 impl GmGrain for GameMaster {

@@ -7,7 +7,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use crate::pb::{
@@ -36,28 +36,12 @@ struct State {
 }
 
 /// The grain.
+#[derive(Grain)]
+#[grain(service = Org, options = GrainOptions::sharded(SHARDS), activate = Self::resume_paying)]
 pub struct Guild {
+    #[state("guild")]
     state: Persistent<State>,
     paying: bool,
-}
-
-impl Grain for Guild {
-    type Service = Org;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS)
-    }
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { state: c.state("guild"), paying: false }
-    }
-
-    millet::states!(state);
-
-    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        self.pay(ctx);
-        Ok(())
-    }
 }
 
 impl OrgGrain for Guild {
@@ -79,11 +63,7 @@ impl OrgGrain for Guild {
         Ok(self.show(ctx))
     }
 
-    async fn transfer(
-        &mut self,
-        ctx: &Ctx<Self>,
-        request: TransferRequest,
-    ) -> Result<OrgReply, CallError<Refusal>> {
+    async fn transfer(&mut self, ctx: &Ctx<Self>, request: TransferRequest) -> CallResult<OrgReply, Refusal> {
         let TransferRequest { id, to, gold } = request;
         if self.state.done.contains(&id) {
             return Ok(self.show(ctx));
@@ -129,6 +109,11 @@ impl OrgGrain for Guild {
 }
 
 impl Guild {
+    async fn resume_paying(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        self.pay(ctx);
+        Ok(())
+    }
+
     fn show(&self, ctx: &Ctx<Self>) -> OrgReply {
         OrgReply {
             gold: self.state.gold,

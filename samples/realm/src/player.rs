@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -30,18 +30,11 @@ struct State {
 }
 
 /// The grain.
+#[derive(Grain)]
+#[grain(service = Player)]
 pub struct Hero {
+    #[state("hero")]
     state: Persistent<State>,
-}
-
-impl Grain for Hero {
-    type Service = Player;
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { state: c.state("hero") }
-    }
-
-    millet::states!(state);
 }
 
 impl PlayerGrain for Hero {

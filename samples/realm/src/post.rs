@@ -1,6 +1,6 @@
 //! The post: a hero writes letters to another, who gets each as a confirmed push.
 
-use millet::{confirmed::ConfirmedPush, prelude::*};
+use millet::all::*;
 use serde::Serialize;
 
 /// One letter.
@@ -11,22 +11,11 @@ pub struct Letter {
 }
 
 /// What one hero has written.
+#[derive(Grain)]
+#[grain(options = GrainOptions::sharded(8))]
 pub struct Post {
+    #[state("last")]
     last: Persistent<u64>,
-}
-
-impl Grain for Post {
-    type Service = PostService;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(8)
-    }
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { last: c.state("last") }
-    }
-
-    millet::states!(last);
 }
 
 #[millet::grain(name = "game.Post", key = int)]

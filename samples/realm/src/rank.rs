@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 /// Leaderboards of the realm.
@@ -32,28 +32,17 @@ pub struct Board {
 }
 
 /// The grain.
+#[derive(Grain)]
+#[grain(options = GrainOptions::sharded(SHARDS))]
 pub struct Rank {
+    #[state("best", write_behind(Duration::from_secs(1)))]
     best: Persistent<Vec<Place>>,
-}
-
-impl Grain for Rank {
-    type Service = RankService;
-
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS)
-    }
-
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { best: c.state::<Vec<Place>>("best").write_behind(Duration::from_secs(1)) }
-    }
-
-    millet::states!(best);
 }
 
 #[millet::grain(name = "realm.Rank", key = text)]
 impl Rank {
     /// A hero's new score.
-    async fn report(&mut self, _ctx: &Ctx<Self>, player: u64, score: u64) {
+    async fn report(&mut self, player: u64, score: u64) {
         let best = &mut *self.best;
         best.retain(|p| p.player != player);
         let at = best.partition_point(|p| p.score >= score);
