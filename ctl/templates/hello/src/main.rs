@@ -2,19 +2,13 @@
 
 use std::{collections::BTreeSet, process::ExitCode};
 
-use millet::{NodeBuilder, config::Config, prelude::*};
+use millet::all::*;
 
 /// Greets whoever calls, and remembers how often.
+#[derive(Grain)]
 pub struct Greeter {
+    #[state("count")]
     count: Persistent<u64>,
-}
-
-impl Grain for Greeter {
-    type Service = GreeterService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { count: c.state("count") }
-    }
-    millet::states!(count);
 }
 
 #[millet::grain(name = "hello.Greeter", key = text)]
@@ -24,7 +18,7 @@ impl Greeter {
     async fn hello(&mut self, ctx: &Ctx<Self>, name: String) -> String {
         *self.count += 1;
         let greeting = format!("{} greets {name}, caller number {}", ctx.key(), *self.count);
-        match ctx.get::<GuestbookService>(0).sign(name).await {
+        match ctx.get::<Guestbook>(0).sign(name).await {
             Ok(guests) => format!("{greeting}; guests: {guests}"),
             Err(e) => format!("{greeting}; the guestbook is away: {e}"),
         }
@@ -32,22 +26,16 @@ impl Greeter {
 }
 
 /// Knows everybody who was greeted. All greeters use the one with the key 0.
+#[derive(Grain)]
 pub struct Guestbook {
+    #[state("names")]
     names: Persistent<BTreeSet<String>>,
-}
-
-impl Grain for Guestbook {
-    type Service = GuestbookService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { names: c.state("names") }
-    }
-    millet::states!(names);
 }
 
 #[millet::grain(name = "hello.Guestbook", key = int)]
 impl Guestbook {
     /// Adds a name, and returns how many there are. Signing twice changes nothing.
-    async fn sign(&mut self, _ctx: &Ctx<Self>, name: String) -> usize {
+    async fn sign(&mut self, name: String) -> usize {
         self.names.insert(name);
         self.names.len()
     }
@@ -58,33 +46,22 @@ fn grains(node: NodeBuilder) -> NodeBuilder {
     node.build_name(env!("CARGO_PKG_VERSION")).grain::<Greeter>().grain::<Guestbook>()
 }
 
-#[tokio::main]
-async fn main() -> anyhow::Result<ExitCode> {
+fn main() -> anyhow::Result<ExitCode> {
     // mimalloc in place of the system's allocator.
     #[cfg(feature = "cluster")]
     millet_allocator::start()?;
-    let has = |word| std::env::args_os().skip(1).any(|arg| arg == word);
-    if has("manifest") {
-        // What this build stores and serves.
-        println!("{}", grains(Node::builder()).manifest()?.to_json());
-        return Ok(ExitCode::SUCCESS);
+    if std::env::args_os().len() > 1 {
+        // The commands `node`, `manifest` and `check`.
+        return Ok(grains(Node::builder()).main());
     }
-    #[cfg(feature = "cluster")]
-    if has("check") {
-        // What this build would break in a running cluster.
-        return Ok(grains(Node::builder()).check_command(std::env::args().skip(2).collect()).await);
-    }
-    if has("node") {
-        // A node as the variables MILLET_… say, until Ctrl-C.
-        let config = Config::from_env()?;
-        #[cfg(feature = "cluster")]
-        let _logging = millet::logs::start(&config);
-        grains(Node::builder()).config(config).init(has("--init")).run().await?;
-        return Ok(ExitCode::SUCCESS);
-    }
+    greet_in_memory()
+}
+
+#[tokio::main]
+async fn greet_in_memory() -> anyhow::Result<ExitCode> {
     let node = grains(Node::builder()).in_memory().start().await?;
     for name in ["Ada", "Grace"] {
-        println!("{}", node.get::<GreeterService>(Key::text("porter")?).hello(name.into()).await?);
+        println!("{}", node.get::<Greeter>("porter").hello(name.into()).await?);
     }
     node.shutdown().await;
     Ok(ExitCode::SUCCESS)
@@ -102,11 +79,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_greeter_counts_on_after_its_node_has_crashed() -> anyhow::Result<()> {
         let mut cluster = Cluster::start(3, grains).await?;
-        let porter = cluster.node(0).get::<GreeterService>(Key::text("porter")?);
+        let porter = cluster.node(0).get::<Greeter>("porter");
         assert_eq!(porter.hello("Ada".into()).await?, "porter greets Ada, caller number 1; guests: 1");
 
         cluster.crash(0);
-        let porter = cluster.node(1).get::<GreeterService>(Key::text("porter")?);
+        let porter = cluster.node(1).get::<Greeter>("porter");
         let greeting = eventually(async || porter.hello("Grace".into()).await.ok()).await;
         assert_eq!(greeting, "porter greets Grace, caller number 2; guests: 2");
         Ok(())
