@@ -35,6 +35,8 @@ pub struct New {
 pub enum Template {
     /// Two grains, one of which calls the other, with a test and a container file.
     Hello,
+    /// A login, a player, a match with a view, a web page and a crash test. Run it with `milletctl dev`.
+    Game,
 }
 
 /// Name in the project, and text. `{name}`, `{lite}` and `{allocator}` are filled in except in Rust.
@@ -48,6 +50,26 @@ const HELLO: &[(&str, &str)] = &[
     (".dockerignore", "target\n.git\n"),
 ];
 
+const GAME: &[(&str, &str)] = &[
+    (
+        "Cargo.toml",
+        concat!(
+            include_str!("../templates/hello/Cargo.toml.in"),
+            include_str!("../templates/game/dev.toml.in")
+        ),
+    ),
+    ("Containerfile", include_str!("../templates/hello/Containerfile.in")),
+    ("README.md", include_str!("../templates/game/README.md.in")),
+    ("src/main.rs", include_str!("../templates/game/src/main.rs")),
+    ("src/grains.rs", include_str!("../templates/game/src/grains.rs")),
+    ("src/tests.rs", include_str!("../templates/game/src/tests.rs")),
+    ("web/index.html", include_str!("../templates/game/web/index.html")),
+    ("web/millet.js", include_str!("../templates/game/web/millet.js")),
+    ("web/millet-views.js", include_str!("../templates/game/web/millet-views.js")),
+    (".gitignore", "/target\n/.millet\n/millet-data\n"),
+    (".dockerignore", "target\n.git\n.millet\nmillet-data\n"),
+];
+
 pub fn run(new: &New) -> Result<Answer, Trouble> {
     let dir = &new.dir;
     let failed = |e: io::Error| {
@@ -59,8 +81,11 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
     }
     let name = package(dir)?;
     let (lite, allocator) = (source(new, "server/lite")?, source(new, "server/allocator")?);
-    let Template::Hello = new.template;
-    for (file, text) in HELLO {
+    let files = match new.template {
+        Template::Hello => HELLO,
+        Template::Game => GAME,
+    };
+    for (file, text) in files {
         let path = dir.join(file);
         let text = match *file {
             "Cargo.toml" | "Containerfile" | "README.md" => {
@@ -72,7 +97,7 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
         fs::create_dir_all(folder).and_then(|()| fs::write(&path, text)).map_err(failed)?;
     }
     let shown = dir.display().to_string();
-    let value = json!({ "dir": shown, "files": HELLO.iter().map(|(file, _)| *file).collect::<Vec<_>>() });
+    let value = json!({ "dir": shown, "files": files.iter().map(|(file, _)| *file).collect::<Vec<_>>() });
     let text = format!("{shown}: a project; its test: cd {shown} && cargo test\n");
     Ok(Answer::value(value, text, vec![shown]))
 }

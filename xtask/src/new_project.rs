@@ -33,13 +33,13 @@ pub fn run(root: &Path) -> Result<bool> {
     let _from_before = fs::remove_dir_all(&dir);
     let page = fs::read_to_string(root.join(PAGE)).context(PAGE)?;
     let milletctl = cargo::programs(root)?.join("milletctl");
-    let new = |folder: &str, from: &str, place: &Path| {
+    let new = |template: &str, folder: &str, from: &str, place: &Path| {
         let project = dir.join(folder).join("my-grains");
-        said(Command::new(&milletctl).args(["new", "hello"]).arg(&project).arg(from).arg(place))
+        said(Command::new(&milletctl).args(["new", template]).arg(&project).arg(from).arg(place))
             .map(|_| project)
     };
 
-    let shown = new("shown", "--millet-git", REPOSITORY.as_ref())?;
+    let shown = new("hello", "shown", "--millet-git", REPOSITORY.as_ref())?;
     for (language, file) in [("toml", "Cargo.toml"), ("rust", "src/main.rs")] {
         let written = fs::read_to_string(shown.join(file))?;
         ensure!(
@@ -48,7 +48,7 @@ pub fn run(root: &Path) -> Result<bool> {
         );
     }
 
-    let project = new("followed", "--millet-path", root)?;
+    let project = new("hello", "followed", "--millet-path", root)?;
     fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;
     fs::create_dir_all(&built)?;
     std::os::unix::fs::symlink(&built, project.join("target"))?;
@@ -58,6 +58,7 @@ pub fn run(root: &Path) -> Result<bool> {
     without_tls_it_stays_on_its_machine(&project)?;
     it_builds_with_the_patch_of_older_templates(root, &project)?;
     a_forgotten_derive_is_answered_with_its_fix(&project)?;
+    the_game_passes_its_crash_test(root, &new("game", "game", "--millet-path", root)?, &built)?;
     fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
     Ok(true)
 }
@@ -66,6 +67,14 @@ fn in_project(program: impl AsRef<std::ffi::OsStr>, project: &Path) -> Command {
     let mut command = Command::new(program);
     command.current_dir(project).env_remove("CARGO_TARGET_DIR").env("CARGO_NET_OFFLINE", "true");
     command
+}
+
+/// It has the dependencies of the first project, so it shares that one's build.
+fn the_game_passes_its_crash_test(root: &Path, project: &Path, built: &Path) -> Result<()> {
+    fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;
+    let printed = said(in_project("cargo", project).env("CARGO_TARGET_DIR", built).arg("test"))?;
+    ensure!(printed.contains("a_crash_neither_loses_a_tap"), "the game's test has not run:\n{printed}");
+    Ok(())
 }
 
 fn its_tests_build_little(project: &Path) -> Result<()> {
