@@ -3,12 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use millet::{
-    all::*,
-    clients::UserStatus,
-    core::Service,
-    data::{DataCtx, DataError},
-};
+use millet::{all::*, clients::UserStatus, core::Service, data::DataError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

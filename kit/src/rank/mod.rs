@@ -21,10 +21,7 @@ pub(crate) use board::Boards;
 pub use board::{Board, Winner};
 use calendar::{CALENDAR, Calendar, Indexed};
 use futures::future::try_join_all;
-use millet::{
-    all::*,
-    data::{DataCtx, DataError},
-};
+use millet::{all::*, data::DataError};
 use moving::Moving;
 use season::{Home, Season};
 use serde::{Deserialize, Serialize};
