@@ -1,8 +1,8 @@
-//! A grain with state, an error of its own, and a method that is safe to repeat.
+//! A grain with state, an error of its own, and a method that is safe to retry.
 
 use std::collections::VecDeque;
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 /// What is stored.
@@ -13,16 +13,10 @@ struct Ledger {
 }
 
 /// One customer's coins.
+#[derive(Grain)]
 pub struct Account {
+    #[state("ledger")]
     ledger: Persistent<Ledger>,
-}
-
-impl Grain for Account {
-    type Service = AccountService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { ledger: c.state("ledger") }
-    }
-    millet::states!(ledger);
 }
 
 /// Why an account does not pay.
@@ -36,20 +30,20 @@ pub struct TooPoor {
 impl Account {
     /// Adds coins and returns the new balance.
     #[outside]
-    async fn deposit(&mut self, _ctx: &Ctx<Self>, coins: u64) -> u64 {
+    async fn deposit(&mut self, coins: u64) -> u64 {
         self.ledger.coins = self.ledger.coins.saturating_add(coins);
         self.ledger.coins
     }
 
     /// Returns the balance.
     #[outside]
-    async fn balance(&self, _ctx: &Ctx<Self>) -> u64 {
+    async fn balance(&self) -> u64 {
         self.ledger.coins
     }
 
-    /// Pays for an order. A repeat of one of the last 100 orders costs nothing.
+    /// Pays for an order. A retry of one of the last 100 orders costs nothing.
     #[idempotent]
-    async fn pay(&mut self, _ctx: &Ctx<Self>, order: u64, coins: u64) -> Result<(), TooPoor> {
+    async fn pay(&mut self, order: u64, coins: u64) -> Result<(), TooPoor> {
         if self.ledger.paid_orders.contains(&order) {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::all::*;
 
 /// One lot. Only the sale is stored; bids are too many for that.
 pub struct Auction {
@@ -25,21 +25,20 @@ impl Grain for Auction {
 #[millet::grain(name = "guide.Auction", key = int)]
 impl Auction {
     /// Takes a bid. The lot is sold after a minute without another.
-    async fn bid(&mut self, ctx: &Ctx<Self>, coins: u64) -> Result<(), String> {
+    async fn bid(&mut self, ctx: &Ctx<Self>, coins: u64) -> CallResult<()> {
         let minute = Duration::from_secs(60);
-        ctx.method_timer::<auction::Sell>("hammer", auction::SellArgs {}, minute, None)
-            .map_err(|e| e.to_string())?;
+        ctx.method_timer::<auction::Sell>("hammer", auction::SellArgs {}, minute, None)?;
         self.bids.push(coins);
         Ok(())
     }
 
     /// Sells for the highest bid.
-    async fn sell(&mut self, _ctx: &Ctx<Self>) {
+    async fn sell(&mut self) {
         *self.sold_for = self.bids.iter().max().copied();
     }
 
     /// Says what it was sold for.
-    async fn price(&self, _ctx: &Ctx<Self>) -> Option<u64> {
+    async fn price(&self) -> Option<u64> {
         *self.sold_for
     }
 }

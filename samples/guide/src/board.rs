@@ -2,33 +2,25 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::all::*;
 
 /// Knows the largest order.
+#[derive(Grain)]
+#[grain(options = GrainOptions::sharded(1).idle_after(None))]
 pub struct Board {
+    #[state("record", write_behind(Duration::from_secs(1)))]
     record: Persistent<u64>,
-}
-
-impl Grain for Board {
-    type Service = BoardService;
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(1).idle_after(None)
-    }
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { record: c.state::<u64>("record").write_behind(Duration::from_secs(1)) }
-    }
-    millet::states!(record);
 }
 
 #[millet::grain(name = "guide.Board", key = int)]
 impl Board {
     /// Notes an order.
-    async fn note(&mut self, _ctx: &Ctx<Self>, coins: u64) {
+    async fn note(&mut self, coins: u64) {
         *self.record = coins.max(*self.record);
     }
 
     /// Returns the largest order.
-    async fn record(&self, _ctx: &Ctx<Self>) -> u64 {
+    async fn record(&self) -> u64 {
         *self.record
     }
 }

@@ -1,22 +1,16 @@
 //! A grain that calls one grain and tells another.
 
-use millet::prelude::*;
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    account::{AccountService, TooPoor},
-    board::{BoardService, board},
+    account::{Account, TooPoor},
+    board::{Board, board},
 };
 
 /// Buys for a customer; it has no state.
+#[derive(Grain)]
 pub struct Cart;
-
-impl Grain for Cart {
-    type Service = CartService;
-    fn create(_: &mut Create<'_, Self>) -> Self {
-        Self
-    }
-}
 
 /// How an order has ended.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -27,31 +21,31 @@ pub enum Outcome {
     Missing(u64),
     /// This attempt has not reached the account. An earlier one may have.
     NotTried,
-    /// The account may have paid. The customer must repeat the same order.
-    Repeat,
+    /// The account may have paid. The customer must retry the same order.
+    Retry,
 }
 
 #[millet::grain(name = "guide.Cart", key = int)]
 impl Cart {
     /// Lets the account with the cart's own key pay for an order.
     async fn buy(&mut self, ctx: &Ctx<Self>, order: u64, coins: u64) -> Outcome {
-        let account = ctx.get::<AccountService>(ctx.key().clone());
+        let account = ctx.get::<Account>(ctx.int_key());
         match account.pay(order, coins).await {
             Ok(()) => {}
             Err(CallError::App(too_poor)) => return Outcome::Missing(too_poor.missing),
             Err(CallError::Platform(e)) => match e.ran() {
                 Ran::No => return Outcome::NotTried,
-                Ran::Yes | Ran::Unknown => return Outcome::Repeat,
+                Ran::Yes | Ran::Unknown => return Outcome::Retry,
             },
         }
-        if let Err(e) = ctx.get::<BoardService>(0).tell::<board::Note>(board::NoteArgs { coins }) {
+        if let Err(e) = ctx.get::<Board>(0).tell::<board::Note>(board::NoteArgs { coins }) {
             eprintln!("the board was not told: {e}");
         }
         Outcome::Paid
     }
 
     /// Pays for an order, and leaves every error to the caller.
-    async fn pay(&mut self, ctx: &Ctx<Self>, order: u64, coins: u64) -> Result<(), CallError<TooPoor>> {
-        ctx.get::<AccountService>(ctx.int_key()).pay(order, coins).await
+    async fn pay(&mut self, ctx: &Ctx<Self>, order: u64, coins: u64) -> CallResult<(), TooPoor> {
+        ctx.get::<Account>(ctx.int_key()).pay(order, coins).await
     }
 }

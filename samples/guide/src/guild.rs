@@ -1,6 +1,6 @@
 //! A grain with a small table and a large one, and ids from a sequence.
 
-use millet::{PagedTable, Table, counters::CounterCtx, prelude::*};
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 /// An item's number.
@@ -15,24 +15,16 @@ struct Item {
 }
 
 /// A guild's bank, and its members' ranks.
+#[derive(Grain)]
 pub struct Guild {
+    #[state("gold")]
     gold: Persistent<u64>,
+    #[state("items")]
     items: Table<ItemId, Item>,
+    #[state("scores")]
     scores: PagedTable<String, u64>,
+    #[state("ranks")]
     ranks: PagedTable<(u64, String), ()>,
-}
-
-impl Grain for Guild {
-    type Service = GuildService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self {
-            gold: c.state("gold"),
-            items: c.table("items"),
-            scores: c.paged_table("scores"),
-            ranks: c.paged_table("ranks"),
-        }
-    }
-    millet::states!(gold, items, scores, ranks);
 }
 
 #[millet::grain(name = "guide.Guild", key = int)]
@@ -45,13 +37,13 @@ impl Guild {
     }
 
     /// Sells an item and returns the guild's gold. The row and the gold are stored together.
-    async fn sell(&mut self, _ctx: &Ctx<Self>, id: ItemId) -> Option<u64> {
+    async fn sell(&mut self, id: ItemId) -> Option<u64> {
         *self.gold += u64::from(self.items.remove(&id)?.worth);
         Some(*self.gold)
     }
 
     /// Sets a member's score.
-    async fn report(&mut self, _ctx: &Ctx<Self>, member: String, score: u64) -> Result<(), PlatformError> {
+    async fn report(&mut self, member: String, score: u64) -> Result<(), PlatformError> {
         if let Some(old) = self.scores.insert(member.clone(), score).await? {
             self.ranks.remove(&(old, member.clone())).await?;
         }
@@ -60,7 +52,7 @@ impl Guild {
     }
 
     /// The ten highest scores.
-    async fn best(&self, _ctx: &Ctx<Self>) -> Result<Vec<(u64, String)>, PlatformError> {
+    async fn best(&self) -> Result<Vec<(u64, String)>, PlatformError> {
         Ok(self.ranks.range_rev(.., 10).await?.into_iter().map(|(rank, ())| rank).collect())
     }
 }

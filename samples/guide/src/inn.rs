@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use millet::{
-    prelude::*,
+    all::*,
     reminders::{Missed, Schedule},
 };
 use serde::{Deserialize, Serialize};
@@ -18,29 +18,22 @@ struct Bill {
 }
 
 /// One guest's room.
+#[derive(Grain)]
 pub struct Inn {
+    #[state("bill")]
     bill: Persistent<Bill>,
     knocks: u32,
-}
-
-impl Grain for Inn {
-    type Service = InnService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { bill: c.state("bill"), knocks: 0 }
-    }
-    millet::states!(bill);
 }
 
 #[millet::grain(name = "guide.Inn", key = int)]
 impl Inn {
     /// Charges the rent now and every day, and knocks in the morning.
-    async fn check_in(&self, ctx: &Ctx<Self>, coins: u64) -> Result<(), String> {
+    async fn check_in(&self, ctx: &Ctx<Self>, coins: u64) -> CallResult<()> {
         let daily = Schedule::after(Duration::ZERO).every(DAY).missed(Missed::All);
-        ctx.remind::<inn::Charge>("rent", inn::ChargeArgs { coins }, daily)
-            .await
-            .map_err(|e| e.to_string())?;
+        ctx.remind::<inn::Charge>("rent", inn::ChargeArgs { coins }, daily).await?;
         let morning = Schedule::cron("30 7 * * MON-FRI", "Europe/Berlin").missed(Missed::Skip);
-        ctx.remind::<inn::Knock>("wake up", inn::KnockArgs {}, morning).await.map_err(|e| e.to_string())
+        ctx.remind::<inn::Knock>("wake up", inn::KnockArgs {}, morning).await?;
+        Ok(())
     }
 
     /// Charges once for each time of the reminder.
@@ -59,10 +52,10 @@ impl Inn {
     }
 
     /// Cancels all reminders. Returns their names, the bill, and the knocks.
-    async fn check_out(&self, ctx: &Ctx<Self>) -> Result<(Vec<String>, u64, u32), String> {
+    async fn check_out(&self, ctx: &Ctx<Self>) -> CallResult<(Vec<String>, u64, u32)> {
         let mut names = Vec::new();
-        for set in ctx.reminders().await.map_err(|e| e.to_string())? {
-            ctx.reminder(&set.name).cancel().await.map_err(|e| e.to_string())?;
+        for set in ctx.reminders().await? {
+            ctx.reminder(&set.name).cancel().await?;
             names.push(set.name);
         }
         Ok((names, self.bill.coins, self.knocks))

@@ -6,9 +6,9 @@ use std::{
 };
 
 use millet::{
+    all::*,
     client::Client,
     config::Config,
-    prelude::*,
     testing::{Cluster, eventually, pass},
 };
 use tokio::{
@@ -17,21 +17,21 @@ use tokio::{
 };
 
 use guide::{
-    account::{Account, AccountService, account},
-    auction::{Auction, AuctionService},
-    board::{Board, BoardService},
-    cart::{Cart, CartService, Outcome},
-    exchange::{Exchange, ExchangeService, PriceFeed},
-    guild::{Guild, GuildService, ItemId},
-    inn::{Inn, InnService},
-    places::{self, BannerService, RegionService, region},
+    account::{Account, account},
+    auction::Auction,
+    board::Board,
+    cart::{Cart, Outcome},
+    exchange::{Exchange, PriceFeed},
+    guild::{Guild, ItemId},
+    inn::Inn,
+    places::{self, Banner, Region, region},
 };
 
 #[tokio::test(start_paused = true)]
 async fn an_order_is_paid_once() {
     let cluster = Cluster::start(1, |node| node.grain::<Account>().grain::<Cart>().grain::<Board>());
     let cluster = cluster.await.unwrap();
-    let (account, cart) = (cluster.get::<AccountService>(7), cluster.get::<CartService>(7));
+    let (account, cart) = (cluster.get::<Account>(7), cluster.get::<Cart>(7));
 
     assert_eq!(account.deposit(10).await, Ok(10));
     assert_eq!(cart.buy(1, 25).await, Ok(Outcome::Missing(15)));
@@ -40,7 +40,7 @@ async fn an_order_is_paid_once() {
     assert_eq!(account.balance().await, Ok(6));
 
     // The cart tells the board, and nobody answers a tell.
-    let board = cluster.get::<BoardService>(0);
+    let board = cluster.get::<Board>(0);
     eventually(async || board.record().await.ok().filter(|coins| *coins == 4)).await;
 }
 
@@ -52,7 +52,7 @@ async fn the_exchange_asks_its_feed_every_five_seconds() {
         node.resource(feed).grain::<Exchange>()
     });
     let cluster = cluster.await.unwrap();
-    let exchange = cluster.get::<ExchangeService>(Key::text("gold").unwrap());
+    let exchange = cluster.get::<Exchange>("gold");
     assert_eq!(eventually(async || exchange.price().await.unwrap()).await, 0);
 
     pass(Duration::from_secs(62)).await;
@@ -64,28 +64,28 @@ async fn coins_outlive_their_node() {
     let mut cluster = Cluster::start(3, |node| node.grain::<Account>()).await.unwrap();
 
     // The grain is activated on the node that calls it first.
-    assert_eq!(cluster.node(0).get::<AccountService>(7).deposit(10).await, Ok(10));
-    assert_eq!(cluster.node(1).get::<AccountService>(7).deposit(5).await, Ok(15));
+    assert_eq!(cluster.node(0).get::<Account>(7).deposit(10).await, Ok(10));
+    assert_eq!(cluster.node(1).get::<Account>(7).deposit(5).await, Ok(15));
     assert_eq!(cluster.node(1).stats().now().activations, 0);
 
     cluster.crash(0);
-    let account = cluster.node(1).get::<AccountService>(7);
+    let account = cluster.node(1).get::<Account>(7);
     assert_eq!(eventually(async || account.balance().await.ok()).await, 15);
 
     // After a leave nobody waits for a session to expire.
     assert!(cluster.leave(1).await.closed);
     let newcomer = cluster.add().await.unwrap();
-    assert_eq!(cluster.node(newcomer).get::<AccountService>(7).balance().await, Ok(15));
+    assert_eq!(cluster.node(newcomer).get::<Account>(7).balance().await, Ok(15));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_crashed_node_runs_nothing_for_who_still_holds_its_parts() {
     let mut cluster = Cluster::start(2, |node| node.grain::<Account>()).await.unwrap();
-    let (account, _stats) = (cluster.node(0).get::<AccountService>(7), cluster.node(0).stats());
+    let (account, _stats) = (cluster.node(0).get::<Account>(7), cluster.node(0).stats());
     assert_eq!(account.deposit(5).await, Ok(5));
     cluster.crash(0);
     assert!(account.deposit(5).await.is_err());
-    assert_eq!(eventually(async || cluster.get::<AccountService>(7).balance().await.ok()).await, 5);
+    assert_eq!(eventually(async || cluster.get::<Account>(7).balance().await.ok()).await, 5);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,7 +113,7 @@ async fn a_client_calls_with_types_and_with_json() -> Result<(), Box<dyn std::er
 #[tokio::test(start_paused = true)]
 async fn the_inn_charges_without_a_caller_and_knocks_five_times() {
     let cluster = Cluster::start(1, |node| node.reminders().grain::<Inn>()).await.unwrap();
-    let inn = cluster.get::<InnService>(7);
+    let inn = cluster.get::<Inn>(7);
     inn.check_in(3).await.unwrap();
     inn.knock().await.unwrap();
     pass(Duration::from_secs(10)).await;
@@ -136,23 +136,23 @@ async fn regions_run_in_their_zone_and_chat_nodes_hear_an_announcement() {
     let node = cluster.node(2);
     let visit = node.route::<region::Visit>(region::VisitArgs { spot: "us/harbour/pier".into() }).await;
     assert_eq!(visit.unwrap().1, cluster.node(1).id());
-    assert_eq!(cluster.get::<RegionService>(Key::text("us/harbour").unwrap()).visitors().await, Ok(1));
+    assert_eq!(cluster.get::<Region>("us/harbour").visitors().await, Ok(1));
 
     assert_eq!(places::announce(cluster.node(0), "darn good prices").await, Ok(2));
-    let banner = node.get::<BannerService>(node.id().0);
+    let banner = node.get::<Banner>(node.id().0);
     assert_eq!(banner.show(String::new()).await.unwrap(), "**** good prices");
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_auction_goes_on_through_a_deploy() {
     let mut cluster = Cluster::start(1, |node| node.grain::<Auction>()).await.unwrap();
-    cluster.get::<AuctionService>(1).bid(30).await.unwrap();
+    cluster.get::<Auction>(1).bid(30).await.unwrap();
     pass(Duration::from_secs(40)).await;
 
     cluster.add().await.unwrap();
     cluster.leave(0).await;
     pass(Duration::from_secs(25)).await;
-    assert_eq!(cluster.get::<AuctionService>(1).price().await, Ok(Some(30)));
+    assert_eq!(cluster.get::<Auction>(1).price().await, Ok(Some(30)));
 }
 
 #[tokio::test]
@@ -175,13 +175,13 @@ async fn an_outside_caller_leaves_the_key_of_a_routed_method_out() {
         api.read_to_string(&mut answer).await.unwrap();
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
     }
-    assert_eq!(node.get::<RegionService>(Key::text("eu/harbour").unwrap()).visitors().await, Ok(1));
+    assert_eq!(node.get::<Region>("eu/harbour").visitors().await, Ok(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_guild_sells_an_item_once_and_ranks_each_member_once() {
     let cluster = Cluster::start(1, |node| node.grain::<Guild>().counters()).await.unwrap();
-    let guild = cluster.get::<GuildService>(1);
+    let guild = cluster.get::<Guild>(1);
     assert_eq!(guild.forge("axe".into(), 30).await, Ok(ItemId(1)));
     assert_eq!([guild.sell(ItemId(1)).await, guild.sell(ItemId(1)).await], [Ok(Some(30)), Ok(None)]);
 
