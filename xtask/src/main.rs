@@ -4,6 +4,7 @@
 mod apart;
 mod bench;
 mod bless;
+mod book;
 mod cargo;
 mod chart;
 mod check;
@@ -37,6 +38,7 @@ const USAGE: [&str; 16] = [
     "       cargo xtask tidy [--save]
        cargo xtask features
        cargo xtask packages [--save | --build]
+       cargo xtask book
        cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank | --all] [--dist] [--json] [--keep]
        cargo xtask torture --controls [--quick | --bank | --players | --all]
@@ -68,6 +70,7 @@ fn main() -> ExitCode {
     let passed = match args.as_slice() {
         ["check", options @ ..] => check::run(&root(), options),
         ["bless", options @ ..] => bless::run(&root(), options),
+        ["book"] => book::run(&root()),
         ["features"] => features::run(&root()),
         ["packages"] => packages::check(&root()).map(|()| true),
         ["packages", "--save"] => packages::save(&root()).map(|()| true),

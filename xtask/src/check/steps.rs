@@ -55,6 +55,7 @@ const BUILD: Step = step(
 const LINTS: &[Step] = &[
     FMT,
     TIDY,
+    step("book", "cargo xtask book"),
     step("features", "cargo xtask features"),
     CLIPPY,
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
