@@ -54,7 +54,7 @@ pub fn run(root: &Path) -> Result<bool> {
     std::os::unix::fs::symlink(&built, project.join("target"))?;
     its_tests_build_little(&project)?;
     its_commands_share_one_build(&project)?;
-    follow(&page, &project)?;
+    follow(&page, &project, &milletctl)?;
     without_tls_it_stays_on_its_machine(&project)?;
     it_builds_with_the_patch_of_older_templates(root, &project)?;
     a_forgotten_derive_is_answered_with_its_fix(&project)?;
@@ -103,7 +103,7 @@ fn its_commands_share_one_build(project: &Path) -> Result<()> {
 }
 
 /// Runs the page's `sh` blocks in one shell. The lines of the `text` block behind one must be among what it prints.
-fn follow(page: &str, project: &Path) -> Result<()> {
+fn follow(page: &str, project: &Path, milletctl: &Path) -> Result<()> {
     let blocks = all_blocks(page);
     let steps = blocks.iter().zip(blocks.iter().skip(1));
     let steps: Vec<_> =
@@ -113,11 +113,10 @@ fn follow(page: &str, project: &Path) -> Result<()> {
 
     // The shell ends the nodes that it has started, also where a command fails.
     let mut script = "set -e; trap 'kill -9 $(jobs -p) 2>/dev/null || :' EXIT\n".to_owned();
-    script += "export MILLET_NODE_PEER_LISTEN=127.0.0.1:7400 MILLET_NODE_API_LISTEN=127.0.0.1:7401\n";
-    script += "export MILLET_NODE_ADMIN_LISTEN=127.0.0.1:7402\n";
     script.extend(steps.iter().map(|(command, _)| format!("{command}echo '{NEXT}'\n")));
+    let script = script.replace("milletctl dev", "\"$MILLETCTL\" dev --listen 127.0.0.1:7400");
     let script = script.replace(":74", &format!(":{}", free_hundred()?));
-    let printed = said(in_project("bash", project).args(["-c", &script]))?;
+    let printed = said(in_project("bash", project).env("MILLETCTL", milletctl).args(["-c", &script]))?;
     for ((command, shown), printed) in steps.iter().zip(printed.split(NEXT)) {
         let missing = shown.lines().find(|line| !printed.lines().any(|printed| printed == *line));
         ensure!(missing.is_none(), "{PAGE}:\n{command}does not print {missing:?}, but:\n{printed}");

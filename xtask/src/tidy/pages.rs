@@ -21,6 +21,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/clients/views.md", "ports/views/tests"),
     ("docs/clients/gateway.md", "server/tests/edge"),
     ("docs/clients/traffic.md", "server/tests/edge"),
+    ("docs/tutorial.md", "ctl/templates/game/src"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
     ("docs/testing.md", "samples/ or kit/tests or runtime/commit/tests"),
