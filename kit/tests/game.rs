@@ -30,14 +30,14 @@ pub fn describe(node: NodeBuilder) -> NodeBuilder {
 pub fn weekly() -> Board {
     Board::sum().resets("0 0 * * MON", "UTC").archive(2).rewards(3, |ctx, winner| {
         let prize = Letter::new("Your weekly prize", "").with([("gold", 600 / winner.place.rank)]);
-        ctx.send::<MailboxService>(Key::text(&winner.place.user)?).deliver(prize)
+        ctx.send::<MailboxService>(&winner.place.user).deliver(prize)
     })
 }
 
 fn doubles() -> Mode {
     Mode::teams(2, 2).rated_by("rating", 1000).spread(100, 50).on_match(|ctx, found| {
         for user in found.teams.iter().flatten() {
-            ctx.send::<HeroService>(Key::text(user)?).play(found.id.clone())?;
+            ctx.send::<HeroService>(user).play(found.id.clone())?;
         }
         Ok(())
     })
@@ -92,7 +92,7 @@ impl Hero {
     }
 
     async fn win(&mut self, ctx: &Ctx<Self>, points: i64) -> Result<(), PlatformError> {
-        ctx.send::<RankService>(Key::text("weekly")?).submit(ctx.text_key().to_owned(), points)
+        ctx.send::<RankService>("weekly").submit(ctx.text_key().to_owned(), points)
     }
 
     #[transaction]

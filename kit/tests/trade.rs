@@ -1,6 +1,6 @@
 //! A back end in which players trade the goods in their wallets.
 
-use millet::{NodeBuilder, config::Config, prelude::*};
+use millet::all::*;
 use millet_kit::{Code, Goods, Kit, KitError, wallet::WalletService};
 use serde::{Deserialize, Serialize};
 
@@ -12,16 +12,10 @@ pub struct Offer {
 }
 
 /// One for each user. A client reaches only its own.
+#[derive(Grain)]
 pub struct Trader {
+    #[state("offer")]
     offer: Persistent<Option<Offer>>,
-}
-
-impl Grain for Trader {
-    type Service = TraderService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { offer: c.state("offer") }
-    }
-    millet::states!(offer);
 }
 
 #[millet::grain(name = "game.Trader", key = text)]
@@ -29,11 +23,11 @@ impl Trader {
     /// Replaces this user's open offer.
     #[client]
     #[once]
-    async fn offer(&mut self, _: &Ctx<Self>, to: String, give: Goods, want: Goods) {
+    async fn offer(&mut self, to: String, give: Goods, want: Goods) {
         *self.offer = Some(Offer { to, give, want });
     }
 
-    /// The buyer names the terms, so the seller cannot change them meanwhile. An error takes back every step.
+    /// The buyer names the terms, so the seller cannot change them meanwhile. An error rolls back every step.
     #[client]
     #[once]
     #[transaction]
@@ -43,14 +37,14 @@ impl Trader {
         from: String,
         get: Goods,
         pay: Goods,
-    ) -> Result<(), CallError<KitError>> {
+    ) -> CallResult<(), KitError> {
         // A call of this very grain would be a call cycle.
         Code::Invalid.unless(from != ctx.text_key(), "you cannot trade with yourself")?;
         let offer = Offer { to: ctx.text_key().to_owned(), give: get.clone(), want: pay.clone() };
-        ctx.get::<TraderService>(Key::text(&from)?).take(offer).await?;
+        ctx.get::<Trader>(&from).take(offer).await?;
 
-        let seller = ctx.get::<WalletService>(Key::text(&from)?);
-        let buyer = ctx.get::<WalletService>(ctx.key().clone());
+        let seller = ctx.get::<WalletService>(&from);
+        let buyer = ctx.get::<WalletService>(ctx.key());
         // The wallet's own refusal would tell the buyer what the seller has.
         seller.debit(get.clone()).await.map_err(|error| match error {
             CallError::App(_) => Code::Insufficient.error("the seller lacks these goods").into(),
@@ -62,7 +56,7 @@ impl Trader {
     }
 
     #[transaction(join)]
-    async fn take(&mut self, _: &Ctx<Self>, offer: Offer) -> Result<(), KitError> {
+    async fn take(&mut self, offer: Offer) -> Result<(), KitError> {
         Code::NotFound.unless(*self.offer == Some(offer), "there is no such offer")?;
         *self.offer = None;
         Ok(())
@@ -73,10 +67,6 @@ pub fn grains(node: NodeBuilder) -> NodeBuilder {
     Kit::new().accounts().wallets().install(node).grain::<Trader>()
 }
 
-#[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let config = Config::from_env()?;
-    let _logging = millet::logs::start(&config);
-    grains(Node::builder()).config(config).run().await?;
-    Ok(())
+fn main() -> std::process::ExitCode {
+    grains(Node::builder()).main()
 }

@@ -48,11 +48,11 @@ impl Grain for Hero {
 #[millet::grain(name = "game.Hero", key = int)]
 impl Hero {
     #[view]
-    async fn sheet(&self, _: &Ctx<Self>) -> Sheet {
+    async fn sheet(&self) -> Sheet {
         Sheet { bag: self.bag.clone(), x: self.x }
     }
 
-    async fn earn(&mut self, _: &Ctx<Self>) {
+    async fn earn(&mut self) {
         self.bag.gold += 1; // Saved, and then shown.
     }
 

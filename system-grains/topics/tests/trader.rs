@@ -82,7 +82,7 @@ impl Trader {
         ctx.topic(&TRADES).subscribe::<trader::OnTrades>(Start::Next).await
     }
 
-    async fn on_trades(&mut self, _ctx: &Ctx<Self>, batch: Batch<Trade>) {
+    async fn on_trades(&mut self, batch: Batch<Trade>) {
         self.book.missed += batch.missed;
         self.book.prices.extend(batch.messages.iter().map(|message| message.value.price));
     }

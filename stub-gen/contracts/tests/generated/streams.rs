@@ -16,7 +16,7 @@ pub struct Log {
 
 #[millet::grain(name = "game.Log", key = int)]
 impl Log {
-    async fn append(&mut self, _: &Ctx<Self>, line: String) {
+    async fn append(&mut self, line: String) {
         self.lines.push(line);
         self.news.announce();
     }
@@ -24,7 +24,7 @@ impl Log {
     /// All lines from number `from` on, and then each new one.
     #[stream]
     #[outside]
-    async fn follow(&self, _: &Ctx<Self>, from: usize) -> Page<String, log::FollowArgs> {
+    async fn follow(&self, from: usize) -> Page<String, log::FollowArgs> {
         let lines: Vec<_> = self.lines.iter().skip(from).take(100).cloned().collect();
         match lines.len() {
             0 => Page::wait(&self.news),
