@@ -1,6 +1,6 @@
 //! Millet: a virtual-actor platform. This crate is what users depend on.
 //!
-//! - [`prelude`]: what a file with grains imports.
+//! - [`all`]: what a file with grains imports. [`prelude`] is a part of it.
 //! - [`rt`]: what generated code names; not for people.
 //! - `node`, `config`, `world`, `adapters`: how a node is put together (feature `server`).
 //! - `clients`, `reminders`: users, rooms and stored timers, as grains see them. `edge`: the gateway's parts.
@@ -18,6 +18,7 @@
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 
+pub mod all;
 pub mod prelude;
 pub mod rt;
 

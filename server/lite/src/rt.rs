@@ -8,7 +8,7 @@ pub use millet_client::codec;
 pub use millet_core as core;
 pub use millet_core::{
     AppError, CallError, ClientMark, ErrorKind, Event, GrainType, Key, KeyKind, Method, MethodId, MethodInfo,
-    Outcome, PlatformError, Refusal, Service, ServiceInfo, limits, marks, passed,
+    Outcome, PlatformError, Refusal, Service, ServiceInfo, callee, limits, marks, passed,
 };
 pub use {prost, prost_types, rmp_serde, serde, serde_json};
 
