@@ -1,5 +1,10 @@
 //! Each rank and each user of a season is paid once, whoever is removed meanwhile.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
 use millet::{NodeBuilder, Table, prelude::*, testing::*};
 use millet_kit::{
     Kit,
@@ -82,6 +87,35 @@ async fn no_removal_or_crash_pays_a_rank_twice() {
         assert_eq!(paid(trial).await, expected);
     };
     Crashes::new(2, |node| with_removals(node, Board::last())).sample(8).run(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reward_that_fails_in_a_direct_call_skips_and_doubles_no_prize() {
+    const WHY: &str = "the third prize is out of stock";
+    let is_broken = Arc::new(AtomicBool::new(true));
+    let fails = is_broken.clone();
+    let rules = Board::last().rewards(15, move |ctx, winner| {
+        let (user, rank) = (winner.place.user, winner.place.rank);
+        ctx.send::<HeroService>(key("judge")).play(format!("{user} as {rank}"))?;
+        if rank == 3 && fails.load(Ordering::SeqCst) {
+            return Err(PlatformError::new(ErrorKind::BadArgument { why: WHY.into() }));
+        }
+        Ok(())
+    });
+    let mut cluster = Cluster::start(0, |node| node).await.unwrap();
+    cluster.add_with(|node| Kit::new().board("b", rules).install(node).grain::<Hero>()).await.unwrap();
+    fill(&cluster).await;
+    let board = cluster.get::<RankService>(key("b"));
+    board.reset(1).await.unwrap();
+    eventually(async || {
+        board.settle().await.err().filter(|error| format!("{error:?}").contains(WHY)).map(drop)
+    })
+    .await;
+
+    is_broken.store(false, Ordering::SeqCst);
+    let winners = [1].into_iter().chain(3..=16).zip(1..);
+    let expected = Vec::from_iter(winners.map(|(user, rank)| format!("{user} as {rank}")));
+    assert_eq!(paid(&cluster).await, expected);
 }
 
 #[tokio::test(start_paused = true)]

@@ -106,7 +106,9 @@ impl Rank {
         season.next_reward = places.last().map(|last| last.rank).filter(|_| owed > REWARD_PLACES);
         let ended_ms = season.ended_ms.unwrap_or_default();
         for (place, rank) in places.into_iter().zip(sent + 1..) {
-            (board.reward)(ctx, Winner { season: number, ended_ms, place: Place { rank, ..place } })?;
+            let winner = Winner { season: number, ended_ms, place: Place { rank, ..place } };
+            // A direct call is not rolled back like a message. It must store neither `next_reward` nor half a prize.
+            (board.reward)(ctx, winner).inspect_err(|_| ctx.note_failed_send())?;
         }
         Ok(true)
     }
