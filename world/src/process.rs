@@ -1,10 +1,13 @@
 //! Ends, pauses and measures processes, for tools and samples that run nodes. What a system cannot do is `Unsupported`.
 
-use std::{io, process::Command};
+use std::{
+    io,
+    process::{Command, Stdio},
+};
 
 use tokio::process::Child;
 
-use super::sys;
+use super::{supervisor, sys};
 
 /// Whether a node can run under a launcher. Without one, a crash is seen when the node's session expires.
 pub const HAS_LAUNCHER: bool = cfg!(target_os = "linux");
@@ -44,9 +47,14 @@ pub fn own_group(command: &mut Command) -> &mut Command {
     sys::own_group(command)
 }
 
-/// Prepares a node's command for [`terminate`]. This sets its standard input.
+/// Prepares a node's command for [`terminate`]. This sets its standard input. On Windows, the caller becomes the
+/// node's [`supervisor`].
 pub fn allow_terminate(command: &mut Command) {
-    sys::allow_terminate(command);
+    if cfg!(windows) {
+        command.stdin(Stdio::piped()).env(supervisor::VARIABLE, "1");
+    } else {
+        command.stdin(Stdio::null());
+    }
 }
 
 /// Asks a node to leave, by SIGTERM. On Windows it closes the node's input, which `Child::wait` does too.

@@ -8,7 +8,7 @@ use std::{
         process::CommandExt as _,
     },
     path::Path,
-    process::{Command, Stdio},
+    process::Command,
 };
 pub use std::{
     fs::{canonicalize, remove_file, rename},
@@ -103,10 +103,6 @@ pub fn kill_self() -> io::Result<()> {
 
 pub fn own_group(command: &mut Command) -> &mut Command {
     command.process_group(0)
-}
-
-pub fn allow_terminate(command: &mut Command) {
-    command.stdin(Stdio::null());
 }
 
 pub fn terminate(child: &mut Child) -> io::Result<()> {

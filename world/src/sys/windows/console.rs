@@ -3,7 +3,6 @@
 use std::{
     io,
     os::windows::io::{AsRawHandle as _, RawHandle},
-    process::{Command, Stdio},
 };
 
 use tokio::{
@@ -11,7 +10,6 @@ use tokio::{
     signal::windows::{
         CtrlBreak, CtrlC, CtrlClose, CtrlShutdown, ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown,
     },
-    sync::mpsc,
 };
 use windows_sys::Win32::System::Console::{
     CONSOLE_SCREEN_BUFFER_INFO, ENABLE_ECHO_INPUT, ENABLE_LINE_INPUT, ENABLE_VIRTUAL_TERMINAL_PROCESSING,
@@ -19,13 +17,6 @@ use windows_sys::Win32::System::Console::{
 };
 
 use super::call::check;
-
-/// Tells a child that the end of its input means SIGTERM. Names that begin with `MILLET_` belong to settings.
-const VARIABLE: &str = "TERMINATE_ON_STDIN_EOF";
-
-pub fn allow_terminate(command: &mut Command) {
-    command.stdin(Stdio::piped()).env(VARIABLE, "1");
-}
 
 pub fn terminate(child: &mut Child) -> io::Result<()> {
     child.stdin.take().map(drop).ok_or_else(|| io::Error::other("the process has no input left to close"))
@@ -35,7 +26,6 @@ pub struct Terminations {
     breaks: CtrlBreak,
     closes: CtrlClose,
     shutdowns: CtrlShutdown,
-    input_ends: mpsc::Receiver<()>,
 }
 
 impl Terminations {
@@ -44,7 +34,6 @@ impl Terminations {
             _ = self.breaks.recv() => {}
             _ = self.closes.recv() => {}
             _ = self.shutdowns.recv() => {}
-            Some(()) = self.input_ends.recv() => {}
         }
     }
 }
@@ -52,16 +41,8 @@ impl Terminations {
 pub type Interrupts = CtrlC;
 
 pub fn endings() -> io::Result<(Terminations, Interrupts)> {
-    let (ended, input_ends) = mpsc::channel(1);
-    if std::env::var_os(VARIABLE).is_some() {
-        // The thread ends with the input.
-        std::thread::Builder::new().name("millet-input".into()).spawn(move || {
-            let _closed_or_broken = io::copy(&mut io::stdin(), &mut io::sink());
-            let _nobody_listens = ended.try_send(());
-        })?;
-    }
     let (breaks, closes, shutdowns) = (ctrl_break()?, ctrl_close()?, ctrl_shutdown()?);
-    Ok((Terminations { breaks, closes, shutdowns, input_ends }, ctrl_c()?))
+    Ok((Terminations { breaks, closes, shutdowns }, ctrl_c()?))
 }
 
 pub type InputMode = u32;
