@@ -49,7 +49,7 @@ impl Download {
             found.ok_or_else(|| SecurityError::File {
                 key: "client_jwt_keys_ca_file",
                 path: SYSTEM[0].into(),
-                why: "is missing, and Millet does not read Windows' certificate store; name a file of authorities".into(),
+                why: "is missing; name a file of certificate authorities".into(),
             })
         };
         let path = if ca_file.is_empty() { system()? } else { ca_file }.to_owned();
