@@ -111,10 +111,10 @@ impl Trader {
         ctx.topic(&RECENT).batches_of(10).subscribe::<trader::OnRecent>(Start::First).await
     }
 
-    async fn on_recent(&mut self, ctx: &Ctx<Self>, trades: Batch<Trade>) -> Result<(), String> {
+    async fn on_recent(&mut self, trades: Batch<Trade>) -> Result<(), String> {
         let is_refused =
             trades.messages.iter().any(|message| Some(message.value.price) == self.book.refused_price);
-        self.on_trades(ctx, trades).await;
+        self.on_trades(trades).await;
         if is_refused { Err("refused".into()) } else { Ok(()) }
     }
 
