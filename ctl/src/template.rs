@@ -47,7 +47,7 @@ const HELLO: &[(&str, &str)] = &[
     ("manifest.json", include_str!("../templates/hello/manifest.json")),
     ("src/main.rs", include_str!("../templates/hello/src/main.rs")),
     (".gitignore", "/target\n"),
-    (".dockerignore", "target\n.git\n"),
+    (".dockerignore", "target\n.git\n.millet\nmillet-data\n"),
 ];
 
 const GAME: &[(&str, &str)] = &[
@@ -98,7 +98,11 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
     }
     let shown = dir.display().to_string();
     let value = json!({ "dir": shown, "files": files.iter().map(|(file, _)| *file).collect::<Vec<_>>() });
-    let text = format!("{shown}: a project; its test: cd {shown} && cargo test\n");
+    let text = match new.template {
+        // Released output, which scripts may read.
+        Template::Hello => format!("{shown}: a project; its test: cd {shown} && cargo test\n"),
+        Template::Game => format!("{shown}: a game; run it: cd {shown} && milletctl dev\n"),
+    };
     Ok(Answer::value(value, text, vec![shown]))
 }
 

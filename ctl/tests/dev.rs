@@ -21,7 +21,7 @@ use millet::{
 use millet_testkit::{free_addresses, test_name, until_async, until_some};
 use serde_json::{Value, json};
 use tokio::{
-    io::AsyncWriteExt as _,
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
     process::{Child, Command},
 };
@@ -40,6 +40,7 @@ cp src/main.rs target/game && chmod +x target/game && : > target/game.d
 echo "{\"executable\": \"$PWD/target/game\"}"
 "#;
 const SETTINGS: &str = "[package.metadata.millet.dev]
+page = 'web'
 sources = ['api.rs']
 typescript = 'web/api.ts'
 env = { MILLET_NODE_CLIENT_GRACE_MS = '600000', MILLET_NODE_DRAIN_LIMIT_MS = '25000' }
@@ -145,6 +146,16 @@ impl Project {
         self.seen_bytes += at + text.len();
     }
 
+    /// The whole response of the page's port.
+    async fn request(&self, line: &str, host: &str) -> String {
+        let mut stream = TcpStream::connect(self.base).await.expect("it listens");
+        let request = format!("{line} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.expect("sent");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("a response");
+        response
+    }
+
     /// It has no token, so it cannot log in again by itself.
     async fn player(&self) -> Bot {
         let address = SocketAddr::new(self.base.ip(), self.base.port() + 3);
@@ -192,6 +203,8 @@ async fn a_player_keeps_session_and_state_through_good_and_bad_saves() {
     let mut project = Project::new();
     project.save("level", &node("one"));
     let mut dev = project.start("2");
+    let page = format!("| page     http://{}", project.base);
+    project.logs(&page).await;
     project.logs(READY).await;
     assert!(project.read("web/api.ts").contains("reach"));
     let ada = project.player().await;
@@ -235,6 +248,47 @@ async fn a_player_keeps_session_and_state_through_good_and_bad_saves() {
     assert!(Command::new("sh").args(["-c", &interrupt]).status().await.unwrap().success());
     assert!(dev.wait().await.unwrap().success());
     assert_eq!(project.read("three-node-1"), "true", "the node leaves before the command ends");
+}
+
+#[tokio::test]
+async fn the_page_is_served_uncached_and_nothing_outside_its_folder() {
+    let mut project = Project::new();
+    let (web, host) = (project.root().join("web"), project.base.to_string());
+    fs::create_dir_all(web.join("maps")).unwrap();
+    project.save("level", "(");
+    let mut dev = project.start("1");
+    project.logs("no node runs").await;
+
+    for (path, file, content_type) in [
+        ("/?race=friends", "index.html", "text/html"),
+        ("/index.html", "index.html", "text/html"),
+        ("/maps/", "maps/index.html", "text/html"),
+        ("/my%20game.js", "my game.js", "text/javascript"),
+        ("/game.WASM", "game.WASM", "application/wasm"),
+    ] {
+        fs::write(web.join(file), path).unwrap();
+        let response = project.request(&format!("GET {path}"), &host).await;
+        assert!(response.starts_with("HTTP/1.1 200") && response.ends_with(path), "{response}");
+        assert!(response.contains(&format!("content-type: {content_type}")), "{response}");
+        assert!(response.contains("cache-control: no-store"), "{response}");
+    }
+
+    let outside = project.root().join("Cargo.toml");
+    std::os::unix::fs::symlink(&outside, web.join("link")).unwrap();
+    fs::write(web.join(".env"), "hidden").unwrap();
+    for path in
+        ["missing", "maps", ".env", "link", "../Cargo.toml", "%2e%2e%2fCargo.toml", outside.to_str().unwrap()]
+    {
+        let response = project.request(&format!("GET /{path}"), &host).await;
+        assert!(response.starts_with("HTTP/1.1 404"), "{path}: {response}");
+    }
+    assert!(project.request("POST /", &host).await.starts_with("HTTP/1.1 405"));
+    assert!(project.request("GET /", "other.invalid").await.starts_with("HTTP/1.1 403"));
+
+    fs::write(outside, "").unwrap();
+    let is_off = async || project.request("GET /", &host).await.contains("no page");
+    until_async("the page is off", is_off, LIMIT).await;
+    dev.kill().await.unwrap();
 }
 
 #[tokio::test]

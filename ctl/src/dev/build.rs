@@ -12,7 +12,7 @@ use millet_manifest::Manifest;
 use serde::Deserialize;
 use tokio::{process::Command, time::timeout};
 
-use super::{at, layout};
+use super::at;
 
 /// A program that ignores its arguments may run for ever.
 const MANIFEST_WITHIN: Duration = Duration::from_secs(30);
@@ -26,7 +26,7 @@ pub struct Build {
 }
 
 impl Build {
-    /// Runs `PROGRAM manifest`. `variables` are the project's.
+    /// Runs `PROGRAM manifest`. `variables` are the defaults and the project's.
     pub async fn describe(
         root: &Path,
         program: PathBuf,
@@ -55,10 +55,10 @@ pub async fn compile(root: &Path, arguments: &[String]) -> Result<PathBuf, Strin
     program(&output(&mut cargo).await.map_err(|why| format!("cargo build failed: {why}"))?)
 }
 
-/// The environment overrides the project's variables, which override the defaults.
+/// The environment overrides `variables`.
 fn command(program: &Path, root: &Path, variables: &BTreeMap<String, String>) -> Command {
     let mut command = Command::new(program);
-    command.current_dir(root).envs(layout::defaults()).envs(variables).envs(env::vars_os());
+    command.current_dir(root).envs(variables).envs(env::vars_os());
     command
 }
 

@@ -42,12 +42,36 @@ impl Layout {
         1..=self.node_count
     }
 
+    pub fn page(self) -> SocketAddr {
+        self.base
+    }
+
+    /// As browsers send them, which is without the default port.
+    pub fn page_origins(self) -> [String; 2] {
+        [self.base.to_string(), format!("localhost:{}", self.base.port())]
+            .map(|host| format!("http://{}", host.trim_end_matches(":80")))
+    }
+
     pub fn proxy(self, port: Port) -> SocketAddr {
         self.node(0, port)
     }
 
     pub fn node(self, number: u16, port: Port) -> SocketAddr {
         SocketAddr::new(self.base.ip(), self.base.port() + STRIDE * number + port as u16)
+    }
+
+    /// The variables that the developer may override.
+    pub fn defaults(self) -> [(&'static str, String); 4] {
+        let usual =
+            PAGE_PORTS.map(|port| format!("http://localhost:{port},http://127.0.0.1:{port}")).join(",");
+        let origins = format!("{},{usual}", self.page_origins().join(","));
+        [
+            // All gateways leave together, so clients have nowhere to move.
+            ("MILLET_NODE_CLIENT_MOVE_MS", "100".into()),
+            ("MILLET_NODE_DRAIN_LIMIT_MS", "10000".into()),
+            ("MILLET_NODE_CLIENT_ORIGINS", origins.clone()),
+            ("MILLET_NODE_API_ORIGINS", origins),
+        ]
     }
 
     /// The variables that place a node in this cluster. They override the developer's.
@@ -72,18 +96,6 @@ pub fn name(number: u16) -> String {
     format!("node-{number}")
 }
 
-/// The variables that the developer may override.
-pub fn defaults() -> [(&'static str, String); 4] {
-    let origins = PAGE_PORTS.map(|port| format!("http://localhost:{port},http://127.0.0.1:{port}")).join(",");
-    [
-        // All gateways leave together, so clients have nowhere to move.
-        ("MILLET_NODE_CLIENT_MOVE_MS", "100".into()),
-        ("MILLET_NODE_DRAIN_LIMIT_MS", "10000".into()),
-        ("MILLET_NODE_CLIENT_ORIGINS", origins.clone()),
-        ("MILLET_NODE_API_ORIGINS", origins),
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,6 +110,19 @@ mod tests {
         assert_eq!(one.settings(1), three.settings(1));
         assert!(three.settings(3).contains(&("MILLET_NODE_MEMBERS", "127.0.0.1:7410".into())));
         assert_eq!([three.proxy(Port::Api).port(), three.node(3, Port::Api).port()], [7401, 7431]);
+    }
+
+    #[test]
+    fn the_page_may_connect_and_call_at_any_base() {
+        for (base, origins) in [
+            ("[::1]:7500", "http://[::1]:7500,http://localhost:7500,"),
+            ("127.0.0.1:80", "http://127.0.0.1,http://localhost,"),
+        ] {
+            let defaults = layout(base, 1).unwrap().defaults();
+            let allowing = defaults.iter().filter(|(_, value)| value.starts_with(origins));
+            let names: Vec<_> = allowing.map(|(name, _)| *name).collect();
+            assert_eq!(names, ["MILLET_NODE_CLIENT_ORIGINS", "MILLET_NODE_API_ORIGINS"]);
+        }
     }
 
     #[test]

@@ -2,18 +2,20 @@
 //!
 //! Here: the flags and the loop. `watch` notices saves, `build` runs cargo, `verdict` judges the manifest, `project`
 //! reads the settings and writes typed clients. `layout` gives each node its ports, `nodes` runs the processes, `proxy`
-//! holds connections while they are replaced, and `folder` keeps the data between runs.
+//! holds connections while they are replaced, `page` serves files, and `folder` keeps the data between runs.
 
 mod build;
 mod folder;
 mod layout;
 mod nodes;
+mod page;
 mod project;
 mod proxy;
 mod verdict;
 mod watch;
 
 use std::{
+    collections::BTreeMap,
     fmt::Display,
     io,
     net::SocketAddr,
@@ -52,7 +54,7 @@ pub struct Dev {
     /// How many nodes to run, up to 9. The state stays when the number changes.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// The base of all ports: the API is at +1, the console at +2, players at +3, and node N from +10 N on.
+    /// The page's address. The API is at +1, the console at +2, players at +3, and node N from +10 N on.
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7400")]
     listen: SocketAddr,
     /// Deletes the state of earlier runs.
@@ -148,11 +150,15 @@ impl Runner<'_> {
         self.watch
             .begin_build(project.as_ref().map(|project| project.sources(&self.root)).unwrap_or_default());
         let project = project?;
+        self.proxy.serve_page(project.page.as_ref().map(|page| self.root.join(page)));
         let built = build::compile(&self.root, &self.dev.cargo).await?;
         let compiled = Instant::now();
         self.watch.add_inputs_of(&built);
         let program = self.folder.copy_program(&built, self.last_good.as_ref().map(|good| &*good.program))?;
-        let build = Build::describe(&self.root, program, project.env.clone()).await?;
+        let mut variables =
+            BTreeMap::from(self.layout.defaults().map(|(name, value)| (name.to_owned(), value)));
+        variables.extend(project.env.clone());
+        let build = Build::describe(&self.root, program, variables).await?;
 
         let request = std::mem::take(&mut self.request);
         if request == Request::Reset {
@@ -171,6 +177,13 @@ impl Runner<'_> {
             say(format!("api      http://{}", self.layout.proxy(Port::Api)));
             say(format!("console  http://{}/console/", self.layout.proxy(Port::Admin)));
             say(format!("players  ws://{}", self.layout.proxy(Port::Client)));
+        }
+        match &project.page {
+            Some(page) if self.root.join(page).is_dir() => {
+                say(format!("page     http://{}", self.layout.page()))
+            }
+            Some(page) => say(at(page, "no such folder; correct `page` in Cargo.toml")),
+            None => {}
         }
         say(format!("ready: built in {:.1?}, started in {:.1?}", compiled - began, compiled.elapsed()));
         Ok(())

@@ -17,6 +17,8 @@ use super::{at, say};
 pub struct Project {
     /// Variables for the program.
     pub env: BTreeMap<String, String>,
+    /// The folder to serve at the base port.
+    pub page: Option<PathBuf>,
     sources: Option<Vec<PathBuf>>,
     includes: Vec<PathBuf>,
     typescript: Option<PathBuf>,

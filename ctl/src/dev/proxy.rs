@@ -1,9 +1,10 @@
-//! The addresses that pages and tools use. Each connection is forwarded to the next node in turn.
+//! The addresses that pages and tools use. `page` answers at the base port. The others forward each connection to the
+//! next node in turn.
 //!
 //! While the nodes are replaced, new connections wait here. A client that was refused would back off for a random
 //! time, which soon exceeds the restart itself.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -14,7 +15,7 @@ use tokio::{
 
 use super::{
     layout::{Layout, Port},
-    say,
+    page, say,
 };
 
 /// A connection that has waited this long for nodes is closed.
@@ -27,6 +28,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(500);
 /// Dropping it closes its ports and connections.
 pub struct Proxy {
     is_open: watch::Sender<bool>,
+    page_folder: watch::Sender<Option<PathBuf>>,
     _listeners: JoinSet<()>,
 }
 
@@ -35,13 +37,22 @@ impl Proxy {
     pub async fn bind(layout: Layout) -> Result<Self, String> {
         let (is_open, mut listeners) = (watch::Sender::new(false), JoinSet::new());
         for port in [Port::Api, Port::Admin, Port::Client] {
-            let address = layout.proxy(port);
-            let listener =
-                TcpListener::bind(address).await.map_err(|e| format!("cannot listen on {address}: {e}"))?;
-            let nodes = layout.numbers().map(|number| layout.node(number, port)).collect();
-            listeners.spawn(accept(listener, nodes, is_open.subscribe()));
+            let mut nodes: Vec<_> = layout.numbers().map(|number| layout.node(number, port)).collect();
+            let (listener, is_open) = (listen(layout.proxy(port)).await?, is_open.subscribe());
+            listeners.spawn(accept(listener, move |client| {
+                let in_order = nodes.clone();
+                nodes.rotate_left(1);
+                forward(client, in_order, is_open.clone())
+            }));
         }
-        Ok(Self { is_open, _listeners: listeners })
+        let listener = listen(layout.page()).await?;
+        let (page_folder, folder) = watch::channel(None);
+        listeners.spawn(accept(listener, move |client| page::serve(client, layout, folder.clone())));
+        Ok(Self { is_open, page_folder, _listeners: listeners })
+    }
+
+    pub fn serve_page(&self, folder: Option<PathBuf>) {
+        self.page_folder.send_replace(folder);
     }
 
     pub fn open(&self) {
@@ -53,17 +64,23 @@ impl Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, mut nodes: Vec<SocketAddr>, is_open: watch::Receiver<bool>) {
+async fn listen(address: SocketAddr) -> Result<TcpListener, String> {
+    TcpListener::bind(address).await.map_err(|e| format!("cannot listen on {address}: {e}"))
+}
+
+async fn accept<F>(listener: TcpListener, mut serve: impl FnMut(TcpStream) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let mut connections = JoinSet::new();
     loop {
         let accepted = listener.accept().await;
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((client, _)) if connections.len() < MAX_CONNECTIONS => {
-                connections.spawn(forward(client, nodes.clone(), is_open.clone()));
-                nodes.rotate_left(1);
+                connections.spawn(serve(client));
             }
-            Ok(_) => say(format!("over {MAX_CONNECTIONS} connections; use a node's own port, {}", nodes[0])),
+            Ok(_) => say(format!("over {MAX_CONNECTIONS} connections; for load, use a node's own ports")),
             Err(e) => {
                 say(format!("cannot accept a connection: {e}"));
                 sleep(ACCEPT_PAUSE).await;

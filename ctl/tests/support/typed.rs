@@ -417,6 +417,7 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "new hello {dir}/my-grains --millet-path {root}",
             "new hello {dir}/my-grains --millet-path {root}",
             "new hello {dir}/other --millet-git https://example.org/millet.git -o json",
+            "new game {dir}/tap-race --millet-path {root}",
             "new hello {dir}/third",
             "new hello {dir}/third --millet-path {dir}",
         ],
