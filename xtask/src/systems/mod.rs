@@ -34,6 +34,8 @@ const PROGRAMS: [&str; 6] = [
     "--package=millet",
     "--features=millet/bin",
 ];
+/// Those of `milletctl new`.
+const TEMPLATES: [&str; 2] = ["hello", "game"];
 /// Where Debian installs it.
 const WINE: &str = "/usr/lib/wine/wine64";
 /// A program that runs longer under Wine hangs.
@@ -76,13 +78,22 @@ fn check(tools: &Tools, cargo: &str, target: &[&str]) -> Result<()> {
         )
     };
     ensure!(passes(&tools.root, &PROGRAMS)?, "the programs do not compile");
-    ensure!(passes(&tools.new_project()?, &["--all-targets"])?, "a new project does not compile");
+    for template in TEMPLATES {
+        ensure!(
+            passes(&tools.new_project(template)?, &["--all-targets"])?,
+            "the template {template} does not compile"
+        );
+    }
     Ok(())
 }
 
-/// A new project's tests, under Wine.
+/// Each template's tests, under Wine.
 fn project(tools: &Tools) -> Result<()> {
-    let folder = tools.new_project()?;
+    TEMPLATES.into_iter().try_for_each(|template| test_template(tools, template).context(template))
+}
+
+fn test_template(tools: &Tools, template: &str) -> Result<()> {
+    let folder = tools.new_project(template)?;
     let build = ["test", "--quiet", "--no-run", "--message-format=json-render-diagnostics"];
     let built = said(tools.command("cargo", &folder).args(build).args(WINDOWS))?;
     let mut passed = 0;
@@ -156,12 +167,12 @@ impl Tools {
     }
 
     /// Writes a project with `milletctl new`, on the versions of this workspace's lock file.
-    fn new_project(&self) -> Result<PathBuf> {
+    fn new_project(&self, template: &str) -> Result<PathBuf> {
         let milletctl = cargo::executable(&mut cargo::command(&self.root), "milletctl", &crate::AS_TESTS)?;
-        let folder = self.dir.join("my-grains");
+        let folder = self.dir.join(format!("my-{template}"));
         let _from_before = fs::remove_dir_all(&folder);
         said(
-            Command::new(milletctl).args(["new", "hello"]).arg(&folder).arg("--millet-path").arg(&self.root),
+            Command::new(milletctl).args(["new", template]).arg(&folder).arg("--millet-path").arg(&self.root),
         )?;
         fs::copy(self.root.join("Cargo.lock"), folder.join("Cargo.lock")).context("Cargo.lock")?;
         Ok(folder)
