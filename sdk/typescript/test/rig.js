@@ -20,8 +20,8 @@ process.on("exit", () => {
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
 });
 
-export async function until(holds) {
-  for (const end = Date.now() + 60_000; !(await holds()); await pause(10)) {
+export async function until(holds, limitMs = 60_000) {
+  for (const end = Date.now() + limitMs; !(await holds()); await pause(10)) {
     if (Date.now() > end) throw new Error(`still not true: ${holds}`);
   }
 }

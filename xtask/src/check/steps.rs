@@ -178,6 +178,15 @@ const LONG: &[Step] = &[
     step("bad-deploy-unrepaired", "cargo xtask bad-deploy --players 60 --json --control no-repair,no-once"),
     step("bad-deploy-restored", "cargo xtask bad-deploy --players 60 --json --control restore"),
     step("getting-started", "cargo xtask new-project"),
+    // It shares the build of the step before.
+    step(
+        "tutorial",
+        r#"game="$(dirname "$BUILT")/tutorial/tap-race" && rm -rf "$game" &&
+        "$BUILT/milletctl" new game "$game" --millet-path . && cp Cargo.lock "$game" &&
+        cd sdk/typescript && npm ci --no-audit --no-fund --loglevel=error &&
+        CARGO_NET_OFFLINE=true CARGO_TARGET_DIR="$BUILT/../new-project-build" \
+        node test/tutorial.js "$BUILT/milletctl" "$game""#,
+    ),
     step(
         "all-storage",
         "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test storage -- --nocapture",
