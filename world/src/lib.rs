@@ -31,9 +31,9 @@ pub mod signals;
 mod sockets;
 mod spare;
 mod stall;
-mod sys;
 #[doc(hidden)]
 pub mod supervisor;
+mod sys;
 mod tasks;
 #[doc(hidden)]
 pub mod terminal;
