@@ -83,7 +83,7 @@ impl Config {
     /// Reads only this process's environment, as is usual in a container.
     ///
     /// ```
-    /// let config = Config::from_env()?;
+    /// let config = millet::config::Config::from_env()?;
     /// ```
     ///
     /// # Errors
