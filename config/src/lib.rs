@@ -82,10 +82,6 @@ impl Config {
 
     /// Reads only this process's environment, as is usual in a container.
     ///
-    /// ```
-    /// let config = millet::config::Config::from_env()?;
-    /// ```
-    ///
     /// # Errors
     /// As [`Config::load`].
     pub fn from_env() -> Result<Self, ConfigError> {
