@@ -46,16 +46,10 @@ typescript = 'web/api.ts'
 env = { MILLET_NODE_CLIENT_GRACE_MS = '600000', MILLET_NODE_DRAIN_LIMIT_MS = '25000' }
 ";
 
+#[derive(millet::all::Grain)]
 pub struct Gamer {
+    #[state("level")]
     level: Persistent<u64>,
-}
-
-impl Grain for Gamer {
-    type Service = GamerService;
-    fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { level: c.state("level") }
-    }
-    millet::states!(level);
 }
 
 #[millet::grain(name = "test.Gamer", key = text)]
