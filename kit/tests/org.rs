@@ -237,3 +237,21 @@ async fn an_erasure_removes_the_user_from_an_orgs_bans() {
     cluster.get::<GmService>(GM).erase(By::new("eve", "ticket 7"), "troll".into()).await.unwrap();
     eventually(async || (!stored_text(&cluster, "kit.Org").await.contains("troll")).then_some(())).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_org_cannot_ban_the_members_of_an_earlier_one_with_its_name() {
+    let cluster = start(describe).await;
+    let [ada, bob, cyd] = ["ada", "bob", "cyd"].map(|user| cluster.get::<MemberService>(key(user)));
+    ada.found("Owls".into()).await.unwrap();
+    bob.apply("Owls".into()).await.unwrap();
+    ada.leave().await.unwrap();
+    pass(Duration::from_millis(10)).await;
+    cyd.found("Owls".into()).await.unwrap();
+    for user in ["ada", "bob"] {
+        assert_eq!(code(cyd.ban(user.into()).await), Code::NotFound);
+    }
+    assert!(cyd.bans().await.unwrap().is_empty());
+    bob.apply("Owls".into()).await.unwrap();
+    bob.leave().await.unwrap();
+    cyd.ban("bob".into()).await.unwrap();
+}

@@ -57,6 +57,8 @@ struct Settings {
     description: String,
     /// See [`Audience::founding`].
     founding: u64,
+    /// 0 if a node without bans has founded it.
+    founded_ms: u64,
 }
 
 /// Who may read an org's chat.
@@ -144,6 +146,12 @@ impl Org {
         self.roster().leader().is_ok()
     }
 
+    /// For `kit.Member`, which tells this org from earlier ones with its key.
+    #[transaction(join)]
+    async fn founded_ms(&self) -> Result<u64, KitError> {
+        Ok(self.settings.founded_ms)
+    }
+
     /// Refuses unless the user has at least this role.
     #[transaction]
     async fn require(&self, user: String, role: Role) -> Result<(), KitError> {
@@ -228,6 +236,7 @@ impl Org {
             if ctx.resource::<OnEnd>().is_ok() {
                 self.settings.founding = ctx.random_u64();
             }
+            self.settings.founded_ms = now_ms(ctx);
             *self.name = name.clone();
             ctx.send::<NamesService>(ORGS).insert(Named { name, id })?;
         } else if self.seats.is_empty() {

@@ -15,17 +15,32 @@ const MAX_BANS: usize = 200;
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct OrgHistory {
-    /// The keys of the last 16 orgs that the user has left or was removed from, newest first.
-    pub left: Vec<String>,
+    /// The last 16 orgs that the user has left or was removed from, newest first.
+    pub left: Vec<Departure>,
     /// The keys of the orgs that have banned the user. A lifted ban stays for a moment, so a key can be there twice.
     pub banned_from: Vec<String>,
 }
 
+/// The end of a membership or an application.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Departure {
+    /// The org's key.
+    pub org: String,
+    /// In milliseconds since 1970.
+    pub at_ms: u64,
+}
+
 impl OrgHistory {
-    pub(super) fn record_departure(&mut self, org: String) {
-        self.left.retain(|other| *other != org);
-        self.left.insert(0, org);
+    pub(super) fn record_departure(&mut self, org: String, at_ms: u64) {
+        self.left.retain(|other| other.org != org);
+        self.left.insert(0, Departure { org, at_ms });
         self.left.truncate(KEPT_DEPARTURES);
+    }
+
+    /// A departure before the founding was from an earlier org with this key.
+    pub(super) fn has_left(&self, org: &str, founded_ms: u64) -> bool {
+        self.left.iter().any(|left| left.org == org && left.at_ms >= founded_ms)
     }
 
     pub(super) fn check_may_enter(&self) -> Result<(), KitError> {

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     Code, Goods, KitError, Named,
+    clock::now_ms,
     keys::{sharded, user_key},
     names::{NameKeys, NamesService, ORGS, may_be_key, new_name},
     wallet::{Memo, check_tradable, with_memo},
@@ -193,7 +194,8 @@ impl Member {
     async fn ban(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         let (key, org) = (user_key(&user)?, self.own()?.org);
         self.ask(ctx, org.clone(), Request::Ban(user)).await?;
-        ctx.get::<Member>(key).record_ban(org).await
+        let founded_ms = self.own_org(ctx)?.founded_ms().await?;
+        ctx.get::<Member>(key).record_ban(org, founded_ms).await
     }
 
     /// Lets a banned user apply again. For officers.
@@ -234,12 +236,17 @@ impl Member {
 
     /// For an officer's transaction. It refuses a stranger's ban, which would let any client store data under any id.
     #[transaction(join)]
-    async fn record_ban(&mut self, ctx: &Ctx<Self>, org: String) -> CallResult<(), KitError> {
+    async fn record_ban(
+        &mut self,
+        ctx: &Ctx<Self>,
+        org: String,
+        founded_ms: u64,
+    ) -> CallResult<(), KitError> {
         if self.membership.is_none() && self.history.left.is_empty() {
             ctx.deactivate_when_idle();
         }
         Code::NotFound
-            .unless(self.history.left.contains(&org), "this user has not been in the org lately")?;
+            .unless(self.history.has_left(&org, founded_ms), "this user has not been in the org lately")?;
         self.history.banned_from.push(org);
         Ok(())
     }
@@ -270,8 +277,8 @@ impl Member {
 
     /// For another member's transaction.
     #[transaction(join)]
-    async fn assign(&mut self, membership: Option<Membership>) {
-        self.set_membership(membership);
+    async fn assign(&mut self, ctx: &Ctx<Self>, membership: Option<Membership>) {
+        self.set_membership(ctx, membership);
     }
 }
 
@@ -286,7 +293,7 @@ impl Member {
             }
             let membership = role.map(|role| Membership { org: org.clone(), role });
             if user == actor {
-                self.set_membership(membership);
+                self.set_membership(ctx, membership);
             } else {
                 ctx.get::<Member>(user_key(&user)?).assign(membership).await.map_err(PlatformError::from)?;
             }
@@ -294,11 +301,11 @@ impl Member {
         Ok(())
     }
 
-    fn set_membership(&mut self, membership: Option<Membership>) {
+    fn set_membership(&mut self, ctx: &Ctx<Self>, membership: Option<Membership>) {
         if let Some(former) = replace(&mut *self.membership, membership)
             && self.membership.is_none()
         {
-            self.history.record_departure(former.org);
+            self.history.record_departure(former.org, now_ms(ctx));
         }
     }
 

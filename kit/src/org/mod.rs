@@ -10,7 +10,7 @@ mod roster;
 
 pub use guild::{Audience, Details, Org, OrgRef, OrgService, Summary};
 pub(crate) use guild::{MaxMembers, OnEnd};
-pub use history::OrgHistory;
+pub use history::{Departure, OrgHistory};
 pub use membership::{Member, MemberRef, MemberService, Membership};
 use millet::all::*;
 pub use roster::{Role, Seat};
