@@ -6,7 +6,7 @@ use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Settings,
+    Settings, email,
     passwords::PasswordHash,
     providers::{Identity, UsedProofs},
     secrets::sha256,
@@ -51,8 +51,15 @@ pub(super) fn link_credential(
     credential(ctx, &hashed("link", &format!("{provider}:{subject}")))
 }
 
-/// The credential that has this name, or would get it.
+pub(super) fn email_credential(ctx: &Ctx<impl Grain>, address: &str) -> Result<CredentialRef, ErrorKind> {
+    credential(ctx, &hashed("email", &email::compared_form(address)))
+}
+
+/// The credential that has this login name or e-mail address, or would get it.
 pub(super) async fn find_name(ctx: &Ctx<impl Grain>, name: &str) -> CallResult<CredentialRef, KitError> {
+    if email::is_address(name) {
+        return Ok(email_credential(ctx, name)?);
+    }
     let keys = NameKeys::of(name)?;
     if let Some(legacy) = keys.legacy {
         let legacy = name_credential(ctx, &legacy)?;
@@ -73,6 +80,16 @@ pub(super) fn hashed(kind: &str, text: &str) -> String {
 pub struct Credential {
     #[state("binding", secret)]
     binding: Persistent<Option<Binding>>,
+    /// It outlasts the binding, so that an unlink allows no replay. It names no user.
+    #[state("proofs", secret)]
+    proofs: Persistent<Proofs>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Proofs {
+    used: UsedProofs,
+    /// Whether an `expire_proofs` waits. One for each unlink could fill the inbox.
+    is_expiry_sent: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -87,8 +104,6 @@ struct Binding {
     /// When the password was last set or given.
     #[serde(default)]
     proved_ms: u64,
-    #[serde(default, skip_serializing_if = "UsedProofs::is_empty")]
-    used: UsedProofs,
 }
 
 impl Binding {
@@ -126,11 +141,11 @@ impl Credential {
 
     /// Returns the user who has this link, and uses the proof up if there is one.
     async fn use_proof(&mut self, ctx: &Ctx<Self>, shown: Identity) -> Result<Option<String>, KitError> {
-        let Some(binding) = self.binding.as_ref() else { return Ok(None) };
-        let (user, mut used) = (binding.user.clone(), binding.used.clone());
+        let mut used = self.proofs.used.clone();
         used.admit(&shown, now_ms(ctx))?;
-        self.update(|binding| binding.used = used);
-        Ok(Some(user))
+        let Some(binding) = self.binding.as_ref() else { return Ok(None) };
+        self.proofs.used = used;
+        Ok(Some(binding.user.clone()))
     }
 
     #[transaction(join)]
@@ -145,8 +160,8 @@ impl Credential {
             is_free,
             "this identity is linked to another account; log in by it, or unlink it there",
         )?;
-        let binding = self.binding.get_or_insert_with(|| Binding { user, ..Binding::default() });
-        shown.map_or(Ok(()), |shown| binding.used.admit(&shown, now_ms(ctx)))
+        *self.binding = Some(Binding { user, ..Binding::default() });
+        shown.map_or(Ok(()), |shown| self.proofs.used.admit(&shown, now_ms(ctx)))
     }
 
     /// Counts a try before its password is checked, so parallel guesses count too.
@@ -221,7 +236,16 @@ impl Credential {
 
     #[transaction(join)]
     async fn release(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
+        if !self.proofs.used.is_empty() && !self.proofs.is_expiry_sent {
+            self.clear_proofs_when_expired(ctx).await?;
+        }
         Ok(self.binding.clear(ctx).await?)
+    }
+
+    /// The grain sends this to itself after an unlink.
+    async fn expire_proofs(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        self.proofs.is_expiry_sent = false;
+        if self.binding.is_some() { Ok(()) } else { self.clear_proofs_when_expired(ctx).await }
     }
 }
 
@@ -229,6 +253,15 @@ impl Credential {
     async fn end_if_unused(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         end_if_empty(ctx, |credential| credential.binding.is_none());
         Ok(())
+    }
+
+    async fn clear_proofs_when_expired(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        let time_left = self.proofs.used.time_left(now_ms(ctx));
+        if time_left.is_zero() {
+            return self.proofs.clear(ctx).await;
+        }
+        self.proofs.is_expiry_sent = true;
+        ctx.send_after::<Credential>(ctx.key(), time_left).expire_proofs()
     }
 
     fn with_password(&self) -> Result<(&Binding, &PasswordHash), KitError> {

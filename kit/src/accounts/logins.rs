@@ -89,7 +89,7 @@ impl Login {
         log_in(ctx, new_user(ctx, proof).await?).await
     }
 
-    /// Logs in by name and password, and returns the user's id.
+    /// Logs in by name and password, and returns the user's id. An imported e-mail address stands for the name.
     #[client(open)]
     async fn password(
         &self,
@@ -172,10 +172,10 @@ impl Login {
     #[client(any)]
     async fn link_device(&self, ctx: &Ctx<Self>, secret: String) -> CallResult<(), KitError> {
         let (account, key) = (own_account(ctx)?, device_key(&secret)?);
-        if let Some(name) = profile(&account).await?.login_name
+        if let Some(name) = profile(&account).await?.login()
             && credential(ctx, &key)?.owner().await?.as_deref() != ctx.client().user()
         {
-            pass_if_unknown(find_name(ctx, &name).await?.require_recent_password().await)?;
+            pass_if_unknown(find_name(ctx, name).await?.require_recent_password().await)?;
         }
         account.link(Proof::Device { key }, false).await
     }
@@ -189,7 +189,7 @@ impl Login {
         password: String,
     ) -> CallResult<(), KitError> {
         let (account, key) = (own_account(ctx)?, device_key(&secret)?);
-        let (_, checked) = verify(ctx, profile(&account).await?.require_login_name()?, password).await?;
+        let (_, checked) = verify(ctx, profile(&account).await?.require_login()?, password).await?;
         account.add_device(checked, key).await
     }
 
@@ -204,7 +204,7 @@ impl Login {
         let account = own_account(ctx)?;
         // The transaction decides. This only saves the hash.
         Code::Conflict
-            .unless(profile(&account).await?.login_name.is_none(), "this account has a password already")?;
+            .unless(profile(&account).await?.login().is_none(), "this account has a password already")?;
         let password = NewPassword::check(ctx, &new_name(&name)?, &password)?;
         admit_hash(ctx, calling_user(ctx)?).await?;
         account.link(password_proof(ctx, name, password).await?, false).await
@@ -238,7 +238,7 @@ impl Login {
         password: String,
     ) -> CallResult<(), KitError> {
         let account = ctx.get::<AccountService>(user_key(&user)?);
-        let password = NewPassword::check(ctx, profile(&account).await?.require_login_name()?, &password)?;
+        let password = NewPassword::check(ctx, profile(&account).await?.require_login()?, &password)?;
         account.recover(password.hash(ctx).await?).await?;
         ctx.user(&user).kick("the password was reset").await?;
         Ok(())
@@ -336,7 +336,7 @@ async fn old_and_new_hash(
     new: &str,
 ) -> CallResult<(PasswordHash, PasswordHash), KitError> {
     let profile = profile(&own_account(ctx)?).await?;
-    let name = profile.require_login_name()?;
+    let name = profile.require_login()?;
     let new = NewPassword::check(ctx, name, new)?;
     let (_, checked) = verify(ctx, name, old).await?;
     Ok((checked, new.hash(ctx).await?))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use millet::all::*;
 
-use super::{Settings, credentials::find_name, profile::AccountService};
+use super::{Settings, credentials::find_name, email, profile::AccountService};
 use crate::{KitError, keys::user_key, names::NameKeys};
 
 /// Accounts that one turn reads at a time.
@@ -39,12 +39,12 @@ pub async fn display_names(
     Ok(names)
 }
 
-/// The user who has this login name, in any spelling. Not for a transaction.
+/// The user who has this login name or imported e-mail address, in any spelling. Not for a transaction.
 ///
 /// # Errors
 /// Those of a call.
 pub async fn user_by_name(ctx: &Ctx<impl Grain>, login_name: &str) -> CallResult<Option<String>, KitError> {
-    if NameKeys::of(login_name).is_err() {
+    if NameKeys::of(login_name).is_err() && !email::is_address(login_name) {
         return Ok(None);
     }
     find_name(ctx, login_name).await?.owner().await

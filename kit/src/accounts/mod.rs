@@ -4,6 +4,7 @@
 //! or the identity, so it belongs to one user. It changes in one transaction with that user's [`Account`].
 
 mod credentials;
+mod email;
 mod import;
 mod imported_hash;
 mod limits;

@@ -41,11 +41,12 @@ pub(crate) async fn confirm_password(
     password: Option<String>,
 ) -> CallResult<(), KitError> {
     let account = ctx.get::<AccountService>(user_key(calling_user(ctx)?)?);
-    let Some(name) = account.profile().await.map_err(PlatformError::from)?.login_name else { return Ok(()) };
+    let profile = account.profile().await.map_err(PlatformError::from)?;
+    let Some(name) = profile.login() else { return Ok(()) };
     if let Some(password) = password {
-        return verify(ctx, &name, password).await.map(drop);
+        return verify(ctx, name, password).await.map(drop);
     }
-    match find_name(ctx, &name).await?.require_recent_password().await {
+    match find_name(ctx, name).await?.require_recent_password().await {
         Err(CallError::App(_)) => Err(Code::Forbidden.error("this call needs the account's password").into()),
         answer => answer,
     }

@@ -3,6 +3,7 @@
 use millet_kit::{Code, accounts::ImportedUser};
 
 use super::*;
+use crate::guest::stored_text;
 
 // Hashes of `password`, from the test vectors of the crates bcrypt and argon2.
 const BCRYPT: &str = "$2a$04$UuTkLRZZ6QofpDOlMz32MuuxEHA43WOemOYHPz6.SjsVsyO1tDU96";
@@ -55,4 +56,39 @@ async fn a_refused_import_stores_nothing() {
     }
     assert!(!cluster.get::<AccountService>(key("18")).exists().await.unwrap());
     assert_eq!(stored::binding(&cluster, "name", "bob").await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_imported_address_logs_in_and_is_no_name() {
+    const ADDRESS: &str = "Ada.Lovelace+games@mail.example.com";
+    let cluster = start(describe).await;
+    let (login, account) = (cluster.get::<LoginService>(0), cluster.get::<AccountService>(key("17")));
+    let with = |id: &str, address: &str| ImportedUser::new(id).email_password(address, BCRYPT);
+    assert!(login.import(with("17", ADDRESS)).await.unwrap());
+    assert!(!login.import(with("17", ADDRESS)).await.unwrap());
+    assert_eq!(code(login.import(with("18", &ADDRESS.to_uppercase())).await), Code::Conflict);
+    for user in [with("18", "bob"), with("18", "<b>@x"), with("18", "b@x").password("bob", BCRYPT)] {
+        assert_eq!(code(login.import(user).await), Code::Invalid);
+    }
+    assert_refused(by_name(&cluster, "register", "bob@example.com", GOOD).await, "a name has");
+    let profile = account.profile().await.unwrap();
+    assert_eq!((profile.display_name, profile.login_name), (None, None));
+    assert_eq!(profile.email.as_deref(), Some(ADDRESS));
+
+    let (ada, typed) = (cluster.player(0), json!({ "name": ADDRESS.to_lowercase(), "password": "password" }));
+    assert_eq!(ask(&ada, "Login.password", typed).await.unwrap(), "17");
+    let second = json!({ "name": "ada", "password": GOOD });
+    assert_refused(ask(&ada, "Login/0.link_password", second).await, "has a password");
+    let change = json!({ "old": "password", "new": GOOD });
+    ask(&ada, "Login/0.change_password_and_unlink", change).await.unwrap();
+    assert_refused(ask(&ada, "Login/0.link_device", device("a")).await, "needs the password");
+    assert_refused(by_name(&cluster, "password", ADDRESS, "password").await, "wrong");
+    assert_eq!(by_name(&cluster, "password", ADDRESS, GOOD).await.unwrap(), "17");
+
+    let is_indexed = async || stored_text(&cluster, "kit.Names").await.contains(ADDRESS);
+    eventually(async || is_indexed().await.then_some(())).await;
+    account.close().await.unwrap();
+    assert_eq!(account.profile().await.unwrap().email, None);
+    assert_refused(by_name(&cluster, "password", ADDRESS, GOOD).await, "wrong");
+    eventually(async || (!is_indexed().await).then_some(())).await;
 }

@@ -3,7 +3,10 @@
 use millet_kit::accounts::ImportedUser;
 
 use super::*;
-use crate::providers::{Studio, start_with};
+use crate::{
+    guest::stored_text,
+    providers::{Studio, start_with},
+};
 
 async fn game() -> (Cluster, Studio) {
     let studio = Studio::start();
@@ -65,4 +68,22 @@ async fn an_imported_link_logs_in_until_the_account_is_closed() {
     assert_eq!(user_of(&cluster, studio.token("one")).await.unwrap(), "ada");
     cluster.get::<AccountService>(key("ada")).close().await.unwrap();
     assert_refused(user_of(&cluster, studio.token("one")).await, "no account");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_used_proof_is_refused_after_an_unlink_and_forgotten_once_it_has_expired() {
+    let (cluster, studio) = game().await;
+    let (ada, proof) = (cluster.player(0), studio.token("one"));
+    ask(&ada, "Login.device", device("a")).await.unwrap();
+    link(&ada, proof.clone(), None).await.unwrap();
+    ask(&ada, "Account.unlink_provider", json!({ "provider": "studio" })).await.unwrap();
+    assert_refused(link(&ada, proof.clone(), None).await, "used already");
+    cluster.skip(DAY / 2).await;
+    let replay = json!({ "provider": "studio", "proof": proof, "create": true });
+    assert_refused(log_in(&cluster, "by_provider", replay).await, "used already");
+
+    let has_digest = async || stored_text(&cluster, "kit.Credential").await.contains("digest");
+    assert!(has_digest().await);
+    cluster.skip(DAY).await;
+    eventually(async || (!has_digest().await).then_some(())).await;
 }

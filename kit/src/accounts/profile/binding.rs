@@ -6,14 +6,14 @@ use millet::all::*;
 
 use super::{Account, Link, MAX_DEVICES, Profile, Proof};
 use crate::{
-    Code, KitError,
+    Code, KitError, Named,
     accounts::{
-        credentials::{CredentialRef, credential, link_credential, name_credential},
+        credentials::{CredentialRef, credential, email_credential, link_credential, name_credential},
         passwords::PasswordHash,
         providers,
     },
     clock::now_ms,
-    names::NameKeys,
+    names::{NameKeys, NamesService, USERS},
 };
 
 /// New devices and links in an account's life. The store keeps the key of a released credential until all nodes have
@@ -24,13 +24,18 @@ const MAX_PROVIDERS: usize = 16;
 
 impl Account {
     pub(super) fn credential_count(&self) -> usize {
-        usize::from(self.profile.login_name.is_some()) + self.devices.len() + self.links.len()
+        usize::from(self.has_password()) + self.devices.len() + self.links.len()
+    }
+
+    pub(super) fn has_password(&self) -> bool {
+        self.profile.login_name.is_some() || self.email.is_some()
     }
 
     pub(super) fn has(&self, proof: &Proof) -> bool {
         match proof {
             Proof::Device { key } => self.devices.contains(key),
             Proof::Password { name, .. } => self.profile.login_name.as_ref() == Some(name),
+            Proof::Email { address, .. } => self.email.as_ref() == Some(address),
             Proof::Provider { provider, subject, .. } => {
                 self.links.iter().any(|link| link.provider == *provider && link.subject == *subject)
             }
@@ -45,7 +50,7 @@ impl Account {
         provider: Option<&str>,
     ) -> CallResult<(), KitError> {
         let stays = |name: &str| Some(name) != provider && providers::is_declared(ctx, name);
-        let can_log_in = self.profile.login_name.is_some()
+        let can_log_in = self.has_password()
             || self.devices.len() > device_count
             || self.links.iter().any(|link| stays(&link.provider));
         Code::Conflict.unless(can_log_in, "link a password first")?;
@@ -70,10 +75,14 @@ impl Account {
                 credential(ctx, &key)?.bind(user, None).await
             }
             Proof::Password { name, hash } => {
-                Code::Conflict
-                    .unless(self.profile.login_name.is_none(), "this account has a password already")?;
+                Code::Conflict.unless(!self.has_password(), "this account has a password already")?;
                 name_credential(ctx, &NameKeys::of(&name)?.into_new(ctx))?.bind(user, Some(hash)).await?;
                 Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
+            }
+            Proof::Email { address, hash } => {
+                email_credential(ctx, &address)?.bind(user.clone(), Some(hash)).await?;
+                *self.email = Some(address.clone());
+                Ok(ctx.send::<NamesService>(USERS).insert(Named { name: address, id: user })?)
             }
             Proof::Provider { provider, subject, shown } => {
                 self.admit_link(ctx, counts)?;
@@ -91,9 +100,12 @@ impl Account {
         }
     }
 
-    /// The credential of the login name.
+    /// The credential of the login name or the e-mail address.
     pub(super) async fn password(&self, ctx: &Ctx<Self>) -> CallResult<CredentialRef, KitError> {
-        let keys = NameKeys::of(self.profile.require_login_name()?)?;
+        if let Some(address) = self.email.as_deref() {
+            return Ok(email_credential(ctx, address)?);
+        }
+        let keys = NameKeys::of(self.profile.require_login()?)?;
         if let Some(legacy) = keys.legacy {
             let legacy = name_credential(ctx, &legacy)?;
             if legacy.belongs_to(ctx.text_key().to_owned()).await? {

@@ -37,6 +37,9 @@ const LINK_PAUSE_MS: u64 = 20_000;
 pub struct Account {
     #[state("profile", secret)]
     profile: Persistent<Profile>,
+    /// Not stored in the profile, which an older node would save without it.
+    #[state("email", secret)]
+    email: Persistent<Option<String>>,
     /// The keys of their credentials.
     #[state("devices", secret)]
     devices: Persistent<BTreeSet<String>>,
@@ -69,6 +72,9 @@ pub struct Profile {
     pub first_login_ms: Option<u64>,
     /// When the latest one began.
     pub last_login_ms: Option<u64>,
+    /// The address that an imported user has instead of a login name. Do not show it to other users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub email: Option<String>,
 }
 
 /// A device that can log in to an account.
@@ -98,6 +104,8 @@ pub enum Proof {
     Password { name: String, hash: PasswordHash },
     // An import has nothing to show.
     Provider { provider: String, subject: String, shown: Option<Identity> },
+    // Only an import has one.
+    Email { address: String, hash: PasswordHash },
 }
 
 #[millet::grain(name = "kit.Account", key = text)]
@@ -105,7 +113,7 @@ impl Account {
     /// The user's own profile.
     #[client]
     async fn profile(&self) -> Profile {
-        self.profile.clone()
+        Profile { email: self.email.clone(), ..self.profile.clone() }
     }
 
     /// The name that other users see.
@@ -223,8 +231,12 @@ impl Account {
         if !self.families.is_empty() {
             *self.families = Families::default();
         }
-        if self.profile.login_name.is_some() {
+        if self.has_password() {
             self.password(ctx).await?.release().await?;
+        }
+        if let Some(name) = self.email.clone() {
+            ctx.send::<NamesService>(USERS).remove(Named { name, id: ctx.text_key().to_owned() })?;
+            self.email.clear(ctx).await?;
         }
         Ok(self.set_profile(ctx, Profile::default())?)
     }
@@ -360,10 +372,13 @@ impl Cooldowns {
 }
 
 impl Profile {
-    pub(super) fn require_login_name(&self) -> Result<&str, KitError> {
-        self.login_name
-            .as_deref()
-            .ok_or_else(|| Code::NotFound.error("this account has no password; link one"))
+    /// The name or the address that goes with the password.
+    pub(super) fn login(&self) -> Option<&str> {
+        self.login_name.as_deref().or(self.email.as_deref())
+    }
+
+    pub(super) fn require_login(&self) -> Result<&str, KitError> {
+        self.login().ok_or_else(|| Code::NotFound.error("this account has no password; link one"))
     }
 
     fn names(&self) -> BTreeSet<String> {

@@ -1,5 +1,7 @@
 //! A verified subject, and the record that lets each of its proofs count once.
 
+use std::time::Duration;
+
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,10 @@ use crate::{Code, KitError};
 /// The proofs that are remembered for one subject.
 const MAX_PROOFS: usize = 32;
 const DIGEST_BYTES: usize = 16;
+/// A proof that names no end counts as valid for so long after its use.
+const ASSUMED_LIFETIME_MS: u64 = 30 * 24 * 3600 * 1000;
+/// A node whose clock is behind still takes a proof that has expired here.
+const CLOCK_MARGIN_MS: u64 = 5 * 60 * 1000;
 
 /// A user of a provider, and the proof that the client has shown.
 #[derive(Clone, Serialize, Deserialize)]
@@ -43,6 +49,8 @@ pub struct UsedProofs {
     recent: Vec<Fingerprint>,
     /// Proofs that were issued earlier may have been forgotten, so all of them are refused.
     oldest_ms: u64,
+    /// When all of them have expired, also the forgotten ones.
+    end_ms: u64,
 }
 
 impl UsedProofs {
@@ -53,6 +61,9 @@ impl UsedProofs {
             proof.issued_ms >= self.oldest_ms && self.recent.iter().all(|used| used.digest != proof.digest),
             "this proof was used already; get a new one from the provider",
         )?;
+        let expires_ms =
+            if proof.expires_ms == u64::MAX { now_ms + ASSUMED_LIFETIME_MS } else { proof.expires_ms };
+        self.end_ms = self.end_ms.max(expires_ms.saturating_add(CLOCK_MARGIN_MS));
         self.recent.push(proof.clone());
         self.recent.sort_by_key(|used| used.issued_ms);
         while self.recent.len() > MAX_PROOFS
@@ -63,7 +74,12 @@ impl UsedProofs {
         Ok(())
     }
 
+    /// How long one of them could still be replayed.
+    pub(crate) fn time_left(&self, now_ms: u64) -> Duration {
+        Duration::from_millis(self.end_ms.saturating_sub(now_ms))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.recent.is_empty()
+        self.end_ms == 0
     }
 }
