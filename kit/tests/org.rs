@@ -244,8 +244,8 @@ async fn an_org_cannot_ban_the_members_of_an_earlier_one_with_its_name() {
     let [ada, bob, cyd] = ["ada", "bob", "cyd"].map(|user| cluster.get::<MemberService>(key(user)));
     ada.found("Owls".into()).await.unwrap();
     bob.apply("Owls".into()).await.unwrap();
+    ada.kick("bob".into()).await.unwrap();
     ada.leave().await.unwrap();
-    pass(Duration::from_millis(10)).await;
     cyd.found("Owls".into()).await.unwrap();
     for user in ["ada", "bob"] {
         assert_eq!(code(cyd.ban(user.into()).await), Code::NotFound);

@@ -57,8 +57,6 @@ struct Settings {
     description: String,
     /// See [`Audience::founding`].
     founding: u64,
-    /// 0 if a node without bans has founded it.
-    founded_ms: u64,
 }
 
 /// Who may read an org's chat.
@@ -67,7 +65,7 @@ struct Settings {
 pub struct Audience {
     /// The org's key.
     pub org: String,
-    /// With chat installed, a number that differs from that of earlier orgs with this key.
+    /// A number that differs from that of earlier orgs with this key.
     pub founding: u64,
     /// The ids of its members, without applicants.
     pub members: Vec<String>,
@@ -146,10 +144,10 @@ impl Org {
         self.roster().leader().is_ok()
     }
 
-    /// For `kit.Member`, which tells this org from earlier ones with its key.
+    /// For `kit.Member`, which tells this org from others with its key. 0 once it has ended.
     #[transaction(join)]
-    async fn founded_ms(&self) -> Result<u64, KitError> {
-        Ok(self.settings.founded_ms)
+    async fn founding(&self) -> Result<u64, KitError> {
+        Ok(self.settings.founding)
     }
 
     /// Refuses unless the user has at least this role.
@@ -233,10 +231,7 @@ impl Org {
         if let Request::Found(name) = request {
             // A node of 0.1.1 may have ended the last org with this key.
             self.clear_settings_and_bans(ctx)?;
-            if ctx.resource::<OnEnd>().is_ok() {
-                self.settings.founding = ctx.random_u64();
-            }
-            self.settings.founded_ms = now_ms(ctx);
+            self.settings.founding = ctx.random_u64();
             *self.name = name.clone();
             ctx.send::<NamesService>(ORGS).insert(Named { name, id })?;
         } else if self.seats.is_empty() {

@@ -27,20 +27,19 @@ pub struct OrgHistory {
 pub struct Departure {
     /// The org's key.
     pub org: String,
-    /// In milliseconds since 1970.
-    pub at_ms: u64,
+    /// Tells that org from later ones with its key. Unknown while a node of 0.1.1 runs.
+    pub founding: Option<u64>,
 }
 
 impl OrgHistory {
-    pub(super) fn record_departure(&mut self, org: String, at_ms: u64) {
+    pub(super) fn record_departure(&mut self, org: String, founding: Option<u64>) {
         self.left.retain(|other| other.org != org);
-        self.left.insert(0, Departure { org, at_ms });
+        self.left.insert(0, Departure { org, founding });
         self.left.truncate(KEPT_DEPARTURES);
     }
 
-    /// A departure before the founding was from an earlier org with this key.
-    pub(super) fn has_left(&self, org: &str, founded_ms: u64) -> bool {
-        self.left.iter().any(|left| left.org == org && left.at_ms >= founded_ms)
+    pub(super) fn has_left(&self, org: &str, founding: u64) -> bool {
+        self.left.iter().any(|left| left.org == org && left.founding.is_none_or(|own| own == founding))
     }
 
     pub(super) fn check_may_enter(&self) -> Result<(), KitError> {

@@ -15,7 +15,6 @@ use super::{
 };
 use crate::{
     Code, Goods, KitError, Named,
-    clock::now_ms,
     keys::{sharded, user_key},
     names::{NameKeys, NamesService, ORGS, may_be_key, new_name},
     wallet::{Memo, check_tradable, with_memo},
@@ -194,8 +193,8 @@ impl Member {
     async fn ban(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         let (key, org) = (user_key(&user)?, self.own()?.org);
         self.ask(ctx, org.clone(), Request::Ban(user)).await?;
-        let founded_ms = self.own_org(ctx)?.founded_ms().await?;
-        ctx.get::<Member>(key).record_ban(org, founded_ms).await
+        let founding = self.own_org(ctx)?.founding().await?;
+        ctx.get::<Member>(key).record_ban(org, founding).await
     }
 
     /// Lets a banned user apply again. For officers.
@@ -236,17 +235,12 @@ impl Member {
 
     /// For an officer's transaction. It refuses a stranger's ban, which would let any client store data under any id.
     #[transaction(join)]
-    async fn record_ban(
-        &mut self,
-        ctx: &Ctx<Self>,
-        org: String,
-        founded_ms: u64,
-    ) -> CallResult<(), KitError> {
+    async fn record_ban(&mut self, ctx: &Ctx<Self>, org: String, founding: u64) -> CallResult<(), KitError> {
         if self.membership.is_none() && self.history.left.is_empty() {
             ctx.deactivate_when_idle();
         }
         Code::NotFound
-            .unless(self.history.has_left(&org, founded_ms), "this user has not been in the org lately")?;
+            .unless(self.history.has_left(&org, founding), "this user has not been in the org lately")?;
         self.history.banned_from.push(org);
         Ok(())
     }
@@ -277,8 +271,8 @@ impl Member {
 
     /// For another member's transaction.
     #[transaction(join)]
-    async fn assign(&mut self, ctx: &Ctx<Self>, membership: Option<Membership>) {
-        self.set_membership(ctx, membership);
+    async fn assign(&mut self, membership: Option<Membership>, founding: Option<u64>) {
+        self.set_membership(membership, founding);
     }
 }
 
@@ -287,25 +281,34 @@ impl Member {
         let actor = ctx.text_key();
         user_key(actor)?;
         let is_succession = matches!(request, Request::Leave | Request::PassOn(_));
-        for (user, role) in ctx.get::<OrgService>(&org).change(actor.to_owned(), request).await? {
+        let grain = ctx.get::<OrgService>(&org);
+        let changes = grain.change(actor.to_owned(), request).await?;
+        // A node of 0.1.1 lacks the method, and the call would abort the transaction.
+        let needs_founding =
+            changes.iter().any(|(_, role)| role.is_none()) && !ctx.detached().has_old_nodes();
+        let founding = if needs_founding { Some(grain.founding().await?) } else { None };
+        for (user, role) in changes {
             if is_succession && role == Some(Role::Leader) {
                 ctx.send::<Member>(user_key(&user)?).check_heir()?;
             }
             let membership = role.map(|role| Membership { org: org.clone(), role });
             if user == actor {
-                self.set_membership(ctx, membership);
+                self.set_membership(membership, founding);
             } else {
-                ctx.get::<Member>(user_key(&user)?).assign(membership).await.map_err(PlatformError::from)?;
+                ctx.get::<Member>(user_key(&user)?)
+                    .assign(membership, founding)
+                    .await
+                    .map_err(PlatformError::from)?;
             }
         }
         Ok(())
     }
 
-    fn set_membership(&mut self, ctx: &Ctx<Self>, membership: Option<Membership>) {
+    fn set_membership(&mut self, membership: Option<Membership>, founding: Option<u64>) {
         if let Some(former) = replace(&mut *self.membership, membership)
             && self.membership.is_none()
         {
-            self.history.record_departure(former.org, now_ms(ctx));
+            self.history.record_departure(former.org, founding);
         }
     }
 
