@@ -27,6 +27,8 @@ const NO_TOKEN: &str = "console";
 const LOOK_REASON: &str = "support desk";
 /// The page draws ids of 32 digits.
 const ID_BYTES: usize = 64;
+const REUSED_ID: &str = "another order or person has used this id; look at the changes by staff, \
+                         and send the order with a new id if it is still needed";
 
 /// The pool `kit.Desk`.
 #[derive(Grain)]
@@ -91,7 +93,7 @@ impl Desk {
     }
 
     /// Carries out an order, and records it under the name of the caller's token. For 24 hours, a retry with the same
-    /// `id` of 1 to 64 bytes gets the same record.
+    /// `id` of 1 to 64 bytes gets the same record, and another order with that id is a `conflict`.
     async fn submit(
         &self,
         ctx: &Ctx<Self>,
@@ -107,7 +109,7 @@ impl Desk {
         let act = order.into_act()?;
         search::require_user(ctx, &user).await?;
         let gm = ctx.get::<GmService>(GM);
-        let mut record = gm.act_for_desk(id, by, token, user, act).await?;
+        let mut record = gm.act_for_desk(id, by, token, user, act).await.map_err(explain_reuse)?;
         if !record.is_done {
             // The page shows a ban at once. If this fails, the send in the record's commit carries it out.
             record.is_done = gm.carry_out(record.id, None).await.is_ok();
@@ -131,6 +133,16 @@ pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
         .method::<desk::History>()
         .method::<desk::Submit>();
     node.grain::<Desk>().error_codes::<DeskService, KitError>().console_page(page)
+}
+
+/// `#[once]` refuses a reused id with an error of the platform, which would reach the desk's caller as `Unknown`.
+fn explain_reuse(error: CallError<KitError>) -> CallError<KitError> {
+    if let CallError::Platform(cause) = &error
+        && matches!(cause.kind(), ErrorKind::BadArgument { why } if why.contains("other arguments"))
+    {
+        return Code::Conflict.error(REUSED_ID).into();
+    }
+    error
 }
 
 /// Who acts, and the verified name of the token. The caller can choose neither.
