@@ -8,6 +8,7 @@ pub mod accounts;
 pub mod chat;
 mod clock;
 pub mod desk;
+mod erasure;
 mod error;
 pub mod friends;
 pub mod gm;
@@ -20,6 +21,7 @@ mod names;
 pub mod org;
 pub mod own_data;
 pub mod purchases;
+mod quota;
 pub mod rank;
 pub mod wallet;
 

@@ -59,14 +59,20 @@ async fn a_player_is_found_by_name_id_and_receipt_and_shown_with_every_service()
     assert_eq!((page.org.unwrap().name.as_str(), page.report.status.sessions.len()), ("Owls", 1));
 
     let refund = || Order::Refund { shop: "web".into(), receipt: "order-1".into() };
-    assert_eq!(code(desk.submit("1".into(), bob, "7".into(), refund()).await), Code::NotFound);
+    assert_eq!(code(desk.submit("1".into(), bob.clone(), "7".into(), refund()).await), Code::NotFound);
     assert_eq!(gold_of(&cluster, &ada).await, 100);
     desk.submit("2".into(), ada.clone(), "7".into(), refund()).await.unwrap();
     assert_eq!(desk.purchases(ada.clone(), None).await.unwrap()[0].refunded, gold(100));
 
-    desk.submit("3".into(), ada, "7".into(), Order::Grant(gold(1))).await.unwrap();
+    desk.submit("3".into(), ada.clone(), "7".into(), Order::Grant(gold(1))).await.unwrap();
+    let reused = desk.submit("3".into(), ada.clone(), "7".into(), Order::Grant(gold(2))).await;
+    assert_eq!((code(reused), gold_of(&cluster, &ada).await), (Code::Conflict, 1));
+
+    cluster.get::<WalletService>(key(&ada)).trade(bob.clone(), gold(1), Goods::default()).await.unwrap();
     let export = player.call("kit.OwnData/0.export", json!({})).await.unwrap();
-    assert_eq!(export["ledger"][0]["memo"], json!({ "cause": "grant" }), "the staff's names stay private");
+    assert_eq!(export["ledger"][0]["memo"]["cause"], "trade");
+    assert!(!export.to_string().contains(&bob), "a trade's partner stays private");
+    assert_eq!(export["ledger"][1]["memo"], json!({ "cause": "grant" }), "the staff's names stay private");
     assert_eq!([&export["purchases"][0]["receipt"], &export["scores"][0]["board"]], ["order-1", "wins"]);
     assert_eq!(export["truncated"], json!([]));
 }

@@ -26,6 +26,7 @@ mod rank;
 mod ranking;
 mod reach;
 mod rewards;
+mod rollback;
 mod seasons;
 mod stand_in;
 mod tokens;

@@ -17,6 +17,7 @@ use crate::{
     error::check_size,
     keys::{end_if_empty, sharded},
     names::NameKeys,
+    quota::Quota,
 };
 
 /// Wrong passwords for one name within [`TRIES_WINDOW_MS`]. Further tries are refused until it ends.
@@ -107,8 +108,13 @@ struct Binding {
 }
 
 impl Binding {
+    /// Released builds store its fields under their own names.
+    fn tries(&self) -> Quota {
+        Quota { count: self.try_count, window_end_ms: self.window_end_ms }
+    }
+
     fn check_room(&self, now_ms: u64) -> Result<(), KitError> {
-        if self.try_count < MAX_TRIES || now_ms >= self.window_end_ms {
+        if self.tries().has_room(now_ms, MAX_TRIES) {
             return Ok(());
         }
         Err(Code::Limit.error(if self.failure_count < MAX_FAILURES {
@@ -119,10 +125,9 @@ impl Binding {
     }
 
     fn count_try(&mut self, now_ms: u64, lockout: Duration) {
-        if self.try_count == 0 || now_ms >= self.window_end_ms {
-            (self.try_count, self.window_end_ms) = (0, now_ms + TRIES_WINDOW_MS);
-        }
-        self.try_count += 1;
+        let mut tries = if self.try_count == 0 { Quota::default() } else { self.tries() };
+        tries.admit(now_ms, MAX_TRIES, TRIES_WINDOW_MS);
+        (self.try_count, self.window_end_ms) = (tries.count, tries.window_end_ms);
         self.failure_count = self.failure_count.saturating_add(1);
         if self.failure_count == MAX_FAILURES {
             self.try_count = MAX_TRIES;

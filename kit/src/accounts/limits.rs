@@ -6,13 +6,13 @@ use std::{
 };
 
 use millet::all::*;
-use serde::{Deserialize, Serialize};
 
 use super::{Settings, credentials::hashed};
 use crate::{
     Code, KitError,
     clock::{millis, now_ms},
     keys::sharded,
+    quota::Quota,
 };
 
 const WINDOW: Duration = Duration::from_secs(10 * 60);
@@ -22,25 +22,6 @@ const MAX_HASHES: u32 = 60;
 const MAX_DATA_REQUESTS: u32 = 3;
 /// Proofs that one user shows for links within [`WINDOW`]. Each can cost a request to the provider.
 const MAX_PROOFS: u32 = 60;
-
-/// A count that starts again when its time is over.
-#[derive(Default, Serialize, Deserialize)]
-struct Window {
-    count: u32,
-    end_ms: u64,
-}
-
-impl Window {
-    /// Counts one more, if there is room.
-    fn admit(&mut self, now_ms: u64, length: Duration, max: u32) -> bool {
-        if now_ms >= self.end_ms {
-            *self = Self { count: 0, end_ms: now_ms + millis(length) };
-        }
-        let has_room = self.count < max;
-        self.count += u32::from(has_room);
-        has_room
-    }
-}
 
 /// The limits of the calling client's address. Only open methods are sure to know it.
 pub(super) fn of_address(ctx: &Ctx<impl Grain>) -> Result<Option<LimitsRef>, ErrorKind> {
@@ -73,12 +54,12 @@ pub(super) fn pass_if_unknown(answer: CallResult<(), KitError>) -> CallResult<()
 #[derive(Default, Grain)]
 #[grain(options = sharded().idle_after(WINDOW))]
 pub struct Limits {
-    signups: Window,
-    tries: Window,
-    hashes: Window,
-    proofs: Window,
-    exports: Window,
-    deletions: Window,
+    signups: Quota,
+    tries: Quota,
+    hashes: Quota,
+    proofs: Quota,
+    exports: Quota,
+    deletions: Quota,
 }
 
 // Released nodes know the type by this name. A retry after a fault may count twice, which is better than a failed login.
@@ -87,7 +68,8 @@ impl Limits {
     /// Counts a signup.
     #[idempotent]
     async fn admit(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
-        let has_room = self.signups.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_signups);
+        let has_room =
+            self.signups.admit(now_ms(ctx), ctx.resource::<Settings>()?.max_signups, millis(WINDOW));
         Ok(Code::Limit
             .unless(has_room, "too many new accounts from your address; try again in ten minutes")?)
     }
@@ -95,37 +77,38 @@ impl Limits {
     /// Counts a password before it is checked, so parallel guesses count too.
     #[idempotent]
     async fn admit_try(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
-        let has_room = self.tries.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_wrong_passwords);
+        let has_room =
+            self.tries.admit(now_ms(ctx), ctx.resource::<Settings>()?.max_wrong_passwords, millis(WINDOW));
         Ok(Code::Limit
             .unless(has_room, "too many wrong passwords from your address; try again in ten minutes")?)
     }
 
     /// For a password that was right, or was not checked.
     async fn refund_try(&mut self) {
-        self.tries.count = self.tries.count.saturating_sub(1);
+        self.tries.refund();
     }
 
     #[idempotent]
     async fn admit_hash(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
-        let has_room = self.hashes.admit(now_ms(ctx), WINDOW, MAX_HASHES);
+        let has_room = self.hashes.admit(now_ms(ctx), MAX_HASHES, millis(WINDOW));
         Code::Limit.unless(has_room, "too many calls with a password; try again in ten minutes")
     }
 
     #[idempotent]
     async fn admit_proof(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
-        let has_room = self.proofs.admit(now_ms(ctx), WINDOW, MAX_PROOFS);
+        let has_room = self.proofs.admit(now_ms(ctx), MAX_PROOFS, millis(WINDOW));
         Code::Limit.unless(has_room, "too many tries to link; try again in ten minutes")
     }
 
     #[idempotent]
     async fn admit_export(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
-        let has_room = self.exports.admit(now_ms(ctx), WINDOW, MAX_DATA_REQUESTS);
+        let has_room = self.exports.admit(now_ms(ctx), MAX_DATA_REQUESTS, millis(WINDOW));
         Code::Limit.unless(has_room, "too many exports; try again in ten minutes")
     }
 
     #[idempotent]
     async fn admit_deletion(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
-        let has_room = self.deletions.admit(now_ms(ctx), WINDOW, MAX_DATA_REQUESTS);
+        let has_room = self.deletions.admit(now_ms(ctx), MAX_DATA_REQUESTS, millis(WINDOW));
         Code::Limit.unless(has_room, "too many deletions; try again in ten minutes")
     }
 }

@@ -15,32 +15,18 @@ use millet::all::*;
 pub use participant::{Chat, ChatExport, ChatRef, ChatService};
 
 use self::log::{ChatLog, ChatLogService, org_log, user_log};
-use crate::{KitError, friends::erase_grain, org::OnEnd};
-
-/// The resource that says that chat is installed.
-struct Installed;
+use crate::{KitError, erasure::erase_grain, org::OnEnd};
 
 pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
     let on_end =
         OnEnd(|ctx, founding| ctx.send::<ChatLogService>(org_log(ctx.text_key(), founding)).discard());
-    let node = node.resource(Installed).resource(on_end).grain::<ChatLog>();
+    let node = node.resource(on_end).grain::<ChatLog>();
     node.grain::<Chat>().error_codes::<ChatService, KitError>()
-}
-
-/// The user's messages and settings. `None` if chat is not installed.
-pub(crate) async fn export(ctx: &Ctx<impl Grain>, user: &Key) -> Result<Option<ChatExport>, PlatformError> {
-    if ctx.resource::<Installed>().is_err() {
-        return Ok(None);
-    }
-    Ok(Some(ctx.get::<ChatService>(user).contents().await?))
 }
 
 /// Erases what the user has written. It follows `friends::erase`, which stops new messages. It is safe to repeat.
 pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), KitError> {
-    if ctx.resource::<Installed>().is_err() {
-        return Ok(());
-    }
     ctx.get::<ChatService>(user).close().await?;
-    erase_grain::<ChatLogService>(ctx, Key::text(&user_log(&user.to_string()))?).await?;
-    Ok(erase_grain::<ChatService>(ctx, user.clone()).await?)
+    erase_grain::<ChatLogService>(ctx, &Key::text(&user_log(&user.to_string()))?).await?;
+    Ok(erase_grain::<ChatService>(ctx, user).await?)
 }

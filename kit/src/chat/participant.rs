@@ -15,8 +15,9 @@ use super::{
 use crate::{
     Code, KitError,
     clock::now_ms,
-    friends::{FriendsService, Quota, listed_online},
+    friends::{FriendsService, listed_online},
     keys::{end_if_empty, sharded},
+    quota::Quota,
 };
 
 /// Messages of one client's user within [`MESSAGES_WINDOW_MS`].

@@ -10,12 +10,12 @@ use serde::Serialize;
 use super::{
     contacts::{Act, Contact, Counts, Relation},
     presence::{self, has_session, listed_online},
-    quota::Quota,
 };
 use crate::{
     Code, KitError, accounts,
     clock::now_ms,
     keys::{end_if_empty, sharded, user_key},
+    quota::Quota,
     rank::{Boards, LeaderboardService, Listing},
 };
 
@@ -184,8 +184,7 @@ impl Friends {
         self.contacts.iter().map(|(_, contact)| contact.clone()).collect()
     }
 
-    /// Millet calls this when a session begins.
-    #[client(joined)]
+    /// `kit.Presence` calls this when a session begins.
     async fn joined(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if !*self.is_enrolled {
             *self.is_enrolled = true;
@@ -193,11 +192,18 @@ impl Friends {
         self.set_online(ctx, true).await
     }
 
-    /// Millet calls this when a session has ended. The user may have another.
-    #[client(left)]
+    /// `kit.Presence` calls this when a session has ended. The user may have another.
     async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if has_session(ctx, ctx.text_key().to_owned()).await? {
             return Ok(());
+        }
+        self.set_online(ctx, false).await
+    }
+
+    /// For `kit.Presence`, in place of a call of `joined` or `left`. It can come late, so it reads the sessions.
+    async fn catch_up(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        if has_session(ctx, ctx.text_key().to_owned()).await? {
+            return self.joined(ctx).await;
         }
         self.set_online(ctx, false).await
     }

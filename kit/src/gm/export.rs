@@ -4,7 +4,10 @@ use millet::all::*;
 use serde_json::{Value, json};
 
 use super::user_data::UserData;
-use crate::{KitError, chat, friends, org::MemberService, purchases, rank, wallet::WalletService};
+use crate::{
+    KitError, chat::ChatService, friends::FriendsService, org::MemberService, purchases, rank,
+    wallet::WalletService,
+};
 
 /// An answer to a client has up to 1 MiB, and the account adds its devices, links and sessions.
 const EXPORT_BYTES: usize = 900 << 10;
@@ -16,10 +19,10 @@ const LONG_LISTS: [&str; 6] = ["/ledger", "/mail", "/purchases", "/scores", "/fr
 impl UserData {
     /// It calls the user's own grains, so call it from another grain, and outside transactions.
     pub(crate) async fn export(&self, ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<Value, KitError> {
+        self.require_all_services(ctx, user).await?;
         let report = self.report(ctx, user).await?;
         let debt = ctx.get::<WalletService>(user.clone()).debt().await?;
         let (ledger, is_whole) = ledger(ctx, user).await?;
-        let (friends, chat) = (friends::export(ctx, user).await?, chat::export(ctx, user).await?);
         let mut all = json!({
             "user": user.to_string(),
             "ban": report.status.ban,
@@ -30,10 +33,18 @@ impl UserData {
             "mail": report.mail,
             "membership": report.membership,
             "boards": report.boards,
-            "friends": friends,
-            "chat": chat,
+            "friends": null,
+            "chat": null,
             "game": report.game,
         });
+        if self.has_friends {
+            let friends = ctx.get::<FriendsService>(user).contents().await.map_err(PlatformError::from)?;
+            all["friends"] = json!(friends);
+        }
+        if self.has_chat {
+            let chat = ctx.get::<ChatService>(user).contents().await.map_err(PlatformError::from)?;
+            all["chat"] = json!(chat);
+        }
         if self.has_purchases {
             let purchases = purchases::export(ctx, user).await?;
             all["purchases"] = json!(purchases);
@@ -52,6 +63,7 @@ impl UserData {
 }
 
 /// The entries, newest first, and whether those are all. A memo's party and note are written for the staff.
+/// A counterpart would name an anonymous or erased partner, and show how long that user's ledger is.
 async fn ledger(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(Vec<Value>, bool), KitError> {
     let (wallet, mut entries, mut before) = (ctx.get::<WalletService>(user.clone()), Vec::new(), None);
     while entries.len() < LEDGER_ENTRIES {
@@ -59,7 +71,7 @@ async fn ledger(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(Vec<Value>, bo
         let Some(last) = page.last() else { return Ok((entries, true)) };
         before = Some(last.id);
         for mut entry in page {
-            (entry.memo.party, entry.memo.note) = (None, None);
+            (entry.memo.party, entry.memo.note, entry.counterpart) = (None, None, None);
             entries.push(json!(entry));
         }
     }

@@ -5,6 +5,7 @@
 
 mod audit;
 mod export;
+mod removed;
 mod user_data;
 
 use std::time::Duration;
@@ -12,7 +13,7 @@ use std::time::Duration;
 pub use audit::{Act, By, Record};
 use millet::all::*;
 pub use user_data::Report;
-pub(crate) use user_data::{UserData, erase};
+pub(crate) use user_data::UserData;
 
 use crate::{
     Code, Goods, KitError, Named,
@@ -145,8 +146,10 @@ impl Gm {
     }
 
     /// Kicks a user and erases the user's data, shortly after the answer. The audit log and a ban stay.
+    /// `limit` if the game has had friends, chat or a shop, and this build lacks it.
     #[once]
     async fn erase(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> CallResult<Record, KitError> {
+        ctx.resource::<UserData>()?.require_all_services(ctx, &user_key(&user)?).await?;
         self.perform(ctx, by, Some(user), Act::Erase).await
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use millet::{all::*, clients::UserStatus, core::Service, data::DataError};
+use millet::{all::*, clients::UserStatus};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -11,7 +11,9 @@ use super::Gm;
 use crate::{
     Goods, KitError,
     accounts::{AccountService, Profile},
-    chat, friends,
+    chat,
+    erasure::{erase_grain, interrupted},
+    friends,
     mail::{Mail, MailboxService},
     matchmaking::SeekerService,
     org::{MemberService, Membership},
@@ -53,6 +55,10 @@ pub(crate) struct UserData {
     pub has_queues: bool,
     pub has_boards: bool,
     pub has_purchases: bool,
+    pub has_friends: bool,
+    pub has_chat: bool,
+    /// The grain types of services that are removed for good.
+    pub abandoned: Vec<&'static str>,
     /// Grain types, each with a method.
     pub inspected: Vec<(&'static str, &'static str)>,
     pub erased: Vec<Erase>,
@@ -95,36 +101,42 @@ impl UserData {
 
     /// Erases the user's own grains. Every step is safe to repeat.
     pub(super) async fn erase_grains(&self, ctx: &Ctx<Gm>, user: &Key) -> CallResult<(), KitError> {
+        // Another build may have recorded the erasure.
+        self.require_all_services(ctx, user).await?;
         if self.has_accounts {
             ctx.get::<AccountService>(user.clone()).close().await?;
         }
         end_sessions(ctx, user).await?;
-        friends::erase(ctx, user).await?;
-        chat::erase(ctx, user).await?;
+        if self.has_friends {
+            friends::erase(ctx, user).await?;
+        }
+        if self.has_chat {
+            chat::erase(ctx, user).await?;
+        }
         if self.has_purchases {
             // It needs the wallet's receipts.
             purchases::erase(ctx, user).await?;
         }
         if self.has_queues {
             ctx.get::<SeekerService>(user.clone()).leave().await?;
-            erase::<SeekerService>(ctx, user).await?;
+            erase_grain::<SeekerService>(ctx, user).await?;
         }
         if self.has_orgs {
             // An org's last member gets its treasury, which always fits into an empty wallet.
-            erase::<WalletService>(ctx, user).await?;
+            erase_grain::<WalletService>(ctx, user).await?;
             ctx.get::<MemberService>(user.clone()).leave().await?;
             ctx.get::<MemberService>(user.clone()).forget_org_history().await?;
-            erase::<MemberService>(ctx, user).await?;
+            erase_grain::<MemberService>(ctx, user).await?;
         }
         if self.has_accounts {
-            erase::<AccountService>(ctx, user).await?;
+            erase_grain::<AccountService>(ctx, user).await?;
         }
         for erase in &self.erased {
             erase(ctx, user).await?;
         }
-        erase::<MailboxService>(ctx, user).await?;
+        erase_grain::<MailboxService>(ctx, user).await?;
         ctx.get::<MailboxService>(user.clone()).skip_bulletin().await?;
-        Ok(erase::<WalletService>(ctx, user).await?)
+        Ok(erase_grain::<WalletService>(ctx, user).await?)
     }
 
     /// Sends the user's removal to those of one page of boards that the index lacks, and returns the page's last key.
@@ -150,13 +162,6 @@ impl UserData {
     }
 }
 
-pub(crate) fn erase<'a, S: Service>(
-    ctx: &'a Ctx<Gm>,
-    user: &'a Key,
-) -> BoxFuture<'a, Result<(), PlatformError>> {
-    Box::pin(async move { ctx.stored::<S>().erase(user.clone()).await.map(drop).map_err(interrupted) })
-}
-
 /// Ends the sessions, and erases what Millet keeps of them.
 /// Fails until the `left` methods have run, which could write to an erased grain. The message is then tried again.
 async fn end_sessions(ctx: &Ctx<Gm>, user: &Key) -> Result<(), PlatformError> {
@@ -165,8 +170,4 @@ async fn end_sessions(ctx: &Ctx<Gm>, user: &Key) -> Result<(), PlatformError> {
         return Err(ErrorKind::Unavailable { what: "the user's session has not ended yet".into() }.into());
     }
     Ok(())
-}
-
-fn interrupted(error: DataError) -> PlatformError {
-    ErrorKind::Unknown { why: format!("the erasure is not complete: {error}") }.into()
 }

@@ -50,10 +50,12 @@ impl Kit {
         if self.data.has_accounts {
             node = self.host_accounts(node);
         }
-        if self.has_friends {
-            node = friends::install(node);
-        }
-        if self.has_chat {
+        node = if self.data.has_friends {
+            friends::install(node)
+        } else {
+            node.ensure_grain::<friends::Standby>()
+        };
+        if self.data.has_chat {
             node = chat::install(node);
         }
         if self.has_desk {

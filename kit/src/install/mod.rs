@@ -14,7 +14,8 @@ use millet::{
 
 use crate::{
     accounts::{Settings, providers::Provider},
-    gm::{self, UserData},
+    erasure::erase_grain,
+    gm::UserData,
     matchmaking::{Mode, Modes},
     purchases::Shop,
     rank::{Board, Boards},
@@ -42,8 +43,6 @@ pub struct Kit {
     has_wallets: bool,
     has_mail: bool,
     mail_needs_account: bool,
-    has_friends: bool,
-    has_chat: bool,
     has_gm: bool,
     has_desk: bool,
     has_own_data: bool,
@@ -87,13 +86,15 @@ impl Kit {
     }
 
     /// Adds friends, blocks and online status.
-    pub fn friends(self) -> Self {
-        Self { has_friends: true, ..self }
+    pub fn friends(mut self) -> Self {
+        self.data.has_friends = true;
+        self
     }
 
     /// Adds stored direct chat, and [`friends`](Self::friends). With [`orgs`](Self::orgs), each org has a chat too.
-    pub fn chat(self) -> Self {
-        Self { has_chat: true, ..self.friends() }
+    pub fn chat(mut self) -> Self {
+        self.data.has_chat = true;
+        self.friends()
     }
 
     /// Adds the GM's tools, mail and wallets. The role `destroy` and each [`gm_token`](Self::gm_token) can use the tools.
@@ -125,7 +126,14 @@ impl Kit {
     /// If the type has integer keys.
     pub fn erases<S: Service>(mut self) -> Self {
         assert!(S::KEYS == KeyKind::Text, "{} must have users' ids as text keys", S::NAME);
-        self.data.erased.push(gm::erase::<S>);
+        self.data.erased.push(erase_grain::<S>);
+        self
+    }
+
+    /// Lets erasures and exports go on without a service that the game has removed for good. They skip its stored data.
+    /// `S` is `FriendsService`, `ChatService` or `PurchasesService`.
+    pub fn abandons<S: Service>(mut self) -> Self {
+        self.data.abandoned.push(S::NAME);
         self
     }
 }

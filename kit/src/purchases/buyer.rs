@@ -16,6 +16,7 @@ use crate::{
     Code, KitError,
     clock::{millis, now_ms},
     keys::sharded,
+    quota::Quota,
 };
 
 /// Purchases in one answer.
@@ -28,8 +29,7 @@ const WINDOW: Duration = Duration::from_secs(10 * 60);
 #[derive(Grain)]
 #[grain(options = sharded().idle_after(WINDOW))]
 pub struct Purchases {
-    check_count: u32,
-    window_end_ms: u64,
+    checks: Quota,
 }
 
 #[millet::grain(name = "kit.Purchases", key = text)]
@@ -80,13 +80,8 @@ impl Purchases {
 
 impl Purchases {
     fn count_check(&mut self, now_ms: u64) -> Result<(), KitError> {
-        if now_ms >= self.window_end_ms {
-            (self.check_count, self.window_end_ms) = (0, now_ms + millis(WINDOW));
-        }
-        Code::Limit
-            .unless(self.check_count < MAX_CHECKS, "too many receipts; send this one again in ten minutes")?;
-        self.check_count += 1;
-        Ok(())
+        let has_room = self.checks.admit(now_ms, MAX_CHECKS, millis(WINDOW));
+        Code::Limit.unless(has_room, "too many receipts; send this one again in ten minutes")
     }
 
     async fn credit(
@@ -110,7 +105,9 @@ impl Purchases {
         order.confirmation = confirmation;
         let receipt = receipt_of(ctx, &order.purchase.receipt);
         let credited = receipt.claim(order).await?;
-        self.check_count -= u32::from(credited.is_new);
+        if credited.is_new {
+            self.checks.refund();
+        }
         Ok(credited)
     }
 }

@@ -26,7 +26,7 @@ pub(crate) use seller::refund;
 pub use seller::{CASHIER, Cashier, CashierRef, CashierService};
 pub use shop::{Product, Shop};
 
-use crate::{KitError, wallet::OnRedeem};
+use crate::{KitError, erasure::erase_grain, wallet::OnRedeem};
 
 /// The newest purchases in an export, which is one answer.
 const EXPORTED: usize = 2_000;
@@ -70,6 +70,5 @@ pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), K
             receipt_of(ctx, &purchase.receipt).forget_user(purchase.shop).await?;
         }
     }
-    ctx.stored::<history::PurchaseHistoryService>().erase(user.clone()).await.map_err(PlatformError::from)?;
-    Ok(())
+    Ok(erase_grain::<history::PurchaseHistoryService>(ctx, user).await?)
 }

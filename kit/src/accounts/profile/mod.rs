@@ -19,6 +19,7 @@ use crate::{
     clock::now_ms,
     keys::{end_if_empty, sharded},
     names::{NamesService, USERS, new_name},
+    quota::Quota,
 };
 
 /// Closing an account releases all its devices in one transaction.
@@ -362,12 +363,11 @@ impl Account {
 
 impl Cooldowns {
     fn count_rename(&mut self, now_ms: u64) -> Result<(), KitError> {
-        if now_ms >= self.rename_window_end_ms {
-            (self.rename_count, self.rename_window_end_ms) = (0, now_ms + RENAMES_WINDOW_MS);
-        }
-        Code::Limit.unless(self.rename_count < MAX_RENAMES, "too many renames; try again in ten minutes")?;
-        self.rename_count += 1;
-        Ok(())
+        // Released builds store the quota's fields under these names.
+        let mut renames = Quota { count: self.rename_count, window_end_ms: self.rename_window_end_ms };
+        let has_room = renames.admit(now_ms, MAX_RENAMES, RENAMES_WINDOW_MS);
+        (self.rename_count, self.rename_window_end_ms) = (renames.count, renames.window_end_ms);
+        Code::Limit.unless(has_room, "too many renames; try again in ten minutes")
     }
 }
 
