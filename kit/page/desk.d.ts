@@ -33,6 +33,7 @@ declare namespace Desk {
   interface Profile {
     display_name: string | null;
     login_name: string | null;
+    email?: string | null;
     first_login_ms: number | null;
     last_login_ms: number | null;
   }

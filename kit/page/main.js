@@ -31,7 +31,7 @@ function results(text) {
     empty: "Nobody was found. Type the beginning of a name, or a whole id or receipt.",
     columns: [
       ["Player", ({ user, profile }) => playerLink(user, nameOf(profile, user)), "wide"],
-      ["Login name", ({ profile }) => profile.login_name ?? ""],
+      ["Login name", ({ profile }) => profile.login_name ?? profile.email ?? ""],
       ["Id", ({ user }) => h("code", {}, user), "wide"],
       ["Last login", ({ profile }) => time(profile.last_login_ms ?? 0)],
       ["Found by", ({ by }) => badge(by)],

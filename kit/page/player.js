@@ -80,7 +80,7 @@ function presence({ report: { status } }) {
 function account({ report: { profile }, links }) {
   if (!profile) return empty("This game keeps no accounts.");
   return facts({
-    "Login name": profile.login_name ?? "",
+    "Login name": profile.login_name ?? profile.email ?? "",
     "First login": time(profile.first_login_ms ?? 0),
     "Last login": time(profile.last_login_ms ?? 0),
     ...Object.fromEntries(links.map(({ provider, subject }) => [`Id at ${provider}`, subject])),

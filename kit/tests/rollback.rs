@@ -52,11 +52,9 @@ async fn erasures_and_exports_are_refused_until_the_services_are_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sessions_end_and_begin_while_no_node_has_friends() {
+async fn an_erasure_skips_the_services_that_the_game_has_abandoned() {
     let mut cluster = start(build(full())).await;
-    let _ada = enter(&cluster, "ada").await;
     let kit = plain().abandons::<FriendsService>().abandons::<ChatService>().abandons::<PurchasesService>();
     roll_out(&mut cluster, kit).await;
     erase(&cluster, "ada").await;
-    enter(&cluster, "ada").await;
 }

@@ -1,4 +1,4 @@
-//! Finds users by one text, which can be an id, a receipt, or the beginning of a name.
+//! Finds users by one text, which can be an id, a receipt, an e-mail address, or the beginning of a name.
 
 use std::collections::BTreeSet;
 
@@ -58,6 +58,9 @@ pub(super) async fn find(
     if after.is_none() && data.has_purchases {
         let purchases = ctx.get::<CashierService>(CASHIER).find(text.to_owned()).await?;
         matches.extend(purchases.into_iter().filter_map(|purchase| Some((purchase.user?, "receipt"))));
+    }
+    if after.is_none() && data.has_accounts && text.contains('@') {
+        matches.extend(accounts::user_by_name(ctx, text).await?.map(|user| (user, "name")));
     }
     if data.has_accounts {
         let names = match ctx.get::<NamesService>(USERS).search(text.to_owned(), after).await {

@@ -184,7 +184,8 @@ impl Friends {
         self.contacts.iter().map(|(_, contact)| contact.clone()).collect()
     }
 
-    /// `kit.Presence` calls this when a session begins.
+    /// Millet calls this when a session begins.
+    #[client(joined)]
     async fn joined(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if !*self.is_enrolled {
             *self.is_enrolled = true;
@@ -192,18 +193,11 @@ impl Friends {
         self.set_online(ctx, true).await
     }
 
-    /// `kit.Presence` calls this when a session has ended. The user may have another.
+    /// Millet calls this when a session has ended. The user may have another.
+    #[client(left)]
     async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if has_session(ctx, ctx.text_key().to_owned()).await? {
             return Ok(());
-        }
-        self.set_online(ctx, false).await
-    }
-
-    /// For `kit.Presence`, in place of a call of `joined` or `left`. It can come late, so it reads the sessions.
-    async fn catch_up(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        if has_session(ctx, ctx.text_key().to_owned()).await? {
-            return self.joined(ctx).await;
         }
         self.set_online(ctx, false).await
     }

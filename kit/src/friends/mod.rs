@@ -5,18 +5,16 @@
 mod contacts;
 mod list;
 mod presence;
-mod relay;
 
 pub use contacts::{Contact, Counts, Relation};
 pub use list::{Friends, FriendsRef, FriendsService};
 use millet::all::*;
 pub(crate) use presence::listed_online;
-pub(crate) use relay::Standby;
 
 use crate::{KitError, erasure::erase_grain};
 
 pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
-    let node = node.grain::<relay::Relay>().grain::<presence::Online>();
+    let node = node.grain::<presence::Online>();
     node.grain::<Friends>().error_codes::<FriendsService, KitError>()
 }
 

@@ -50,11 +50,9 @@ impl Kit {
         if self.data.has_accounts {
             node = self.host_accounts(node);
         }
-        node = if self.data.has_friends {
-            friends::install(node)
-        } else {
-            node.ensure_grain::<friends::Standby>()
-        };
+        if self.data.has_friends {
+            node = friends::install(node);
+        }
         if self.data.has_chat {
             node = chat::install(node);
         }

@@ -271,8 +271,14 @@ impl Member {
 
     /// For another member's transaction.
     #[transaction(join)]
-    async fn assign(&mut self, membership: Option<Membership>, founding: Option<u64>) {
-        self.set_membership(membership, founding);
+    async fn assign(&mut self, membership: Option<Membership>) {
+        self.set_membership(membership, None);
+    }
+
+    /// As `assign`, for an org whose founding is known.
+    #[transaction(join)]
+    async fn assign_within(&mut self, membership: Option<Membership>, founding: u64) {
+        self.set_membership(membership, Some(founding));
     }
 }
 
@@ -295,10 +301,12 @@ impl Member {
             if user == actor {
                 self.set_membership(membership, founding);
             } else {
-                ctx.get::<Member>(user_key(&user)?)
-                    .assign(membership, founding)
-                    .await
-                    .map_err(PlatformError::from)?;
+                let other = ctx.get::<Member>(user_key(&user)?);
+                let assigned = match founding {
+                    Some(founding) => other.assign_within(membership, founding).await,
+                    None => other.assign(membership).await,
+                };
+                assigned.map_err(PlatformError::from)?;
             }
         }
         Ok(())

@@ -79,24 +79,6 @@ async fn the_first_answer_after_the_crash_of_the_only_worker_is_right() {
     assert_eq!(online(&cluster).await, ["bob"]);
 }
 
-/// Refuses the relay's call, as if `kit.Friends` had not answered.
-struct LosesJoined;
-
-impl TurnHook for LosesJoined {
-    fn before(&self, turn: &Turn) -> Result<(), Denial> {
-        let is_lost = turn.method == "joined" && turn.grain.ty.as_str() == "kit.Friends";
-        if is_lost { Err(Denial::PermissionDenied) } else { Ok(()) }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_login_that_friends_has_missed_is_caught_up() {
-    let cluster = start(|node| only_friends(node).hook(LosesJoined)).await;
-    befriend(&cluster, "ada", "bob").await;
-    let _bob = enter(&cluster, "bob").await;
-    assert_eq!(eventually(async || online(&cluster).await.pop()).await, "bob");
-}
-
 /// Refuses Millet's own calls of `left`, which name the session.
 struct LosesLeft;
 
