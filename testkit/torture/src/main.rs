@@ -22,6 +22,8 @@ mod watch;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
+// The kit's stand-ins import these from their crate's root.
+use live::stand_ins::{game, stand_in};
 
 #[derive(Parser)]
 #[command(name = "millet-torture", version, about)]

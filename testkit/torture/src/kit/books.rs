@@ -7,7 +7,7 @@ use millet_workload::Dice;
 use serde::{Deserialize, Serialize};
 
 /// Each has one caller.
-pub(super) const USERS: [&str; 3] = ["north", "south", "west"];
+pub const USERS: [&str; 3] = ["north", "south", "west"];
 /// The gold for the winner of a cup's season.
 pub(super) const PRIZE: u64 = 7;
 /// Enough for several buckets of the board, and few enough for scores to be replaced.

@@ -8,7 +8,8 @@ mod clerk;
 
 use std::{sync::Arc, time::Duration};
 
-use books::{Books, USERS};
+use books::Books;
+pub use books::USERS;
 pub use clerk::{Clerk, install, key, services};
 use clerk::{POINTS, clerk as methods};
 use millet::{CallError, client::Client};

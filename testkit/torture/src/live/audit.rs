@@ -10,7 +10,7 @@ use super::{
 };
 
 /// Reads of the audit that are under way.
-const AT_ONCE: usize = 4;
+const AT_ONCE: usize = 8;
 
 impl Load {
     /// It must hold now.
@@ -32,12 +32,18 @@ impl Load {
 
     /// Waits for what a send brings about. It must also hold in the audit.
     pub(super) async fn expect_soon(&self, fact: Fact) -> Outcome {
+        self.wait_for(&fact).await?;
+        self.remember(fact);
+        Ok(())
+    }
+
+    /// It must come to hold, and need not last.
+    pub(super) async fn wait_for(&self, fact: &Fact) -> Outcome {
         let start = Instant::now();
         while let Err(Failure::Violation(why)) = fact.judge(&self.call(&fact.route, fact.args.clone()).await?)
         {
             self.pause(start, &why).await?;
         }
-        self.remember(fact);
         Ok(())
     }
 

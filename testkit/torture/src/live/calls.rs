@@ -20,6 +20,7 @@ use super::{
     facts::Fact,
     gateways::Gateways,
     outcome::{Answer, Failure, Outcome, granted, has_code, require},
+    stand_ins::StandIns,
 };
 use crate::cluster::Cluster;
 
@@ -31,6 +32,8 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
 /// For all tries of a call. It is shorter than the ten minutes for which the chat keeps answers.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4 * 60);
+/// In the refusal of each rate limit of the kit. Most of their windows outlast [`PATIENCE`].
+const RATE_LIMIT: &str = " again in ";
 
 /// How one try has ended.
 pub(super) enum Try {
@@ -44,6 +47,7 @@ pub(super) enum Try {
 pub(super) struct Load {
     pub(super) ways: Arc<[Client]>,
     pub(super) gateways: Gateways,
+    pub(super) stand_ins: StandIns,
     pub(super) facts: RefCell<Vec<Fact>>,
     /// By part: the rounds that ended before the last fault did.
     pub(super) work: RefCell<BTreeMap<&'static str, u64>>,
@@ -53,13 +57,19 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) fn new(cluster: &Cluster, authority: Vec<u8>, stop: Stop) -> anyhow::Result<Self> {
+    pub(super) fn new(
+        cluster: &Cluster,
+        authority: Vec<u8>,
+        stand_ins: StandIns,
+        stop: Stop,
+    ) -> anyhow::Result<Self> {
         let gateways = Gateways::new(cluster.links.gateways(), &authority)?;
         let mut options = Options::default();
         (options.authority, options.connect_timeout) = (Some(authority), DEADLINE / 2);
         Ok(Self {
             ways: cluster.apis.iter().map(|api| Client::with([api], &options)).collect::<Result<_, _>>()?,
             gateways,
+            stand_ins,
             facts: RefCell::default(),
             work: RefCell::default(),
             unanswered_count: Cell::new(0),
@@ -139,6 +149,9 @@ impl Load {
         let start = Instant::now();
         loop {
             match Box::pin(attempt()).await {
+                Try::Answered(Err(refusal)) if refusal.contains(RATE_LIMIT) => {
+                    return Err(Failure::RateLimited(format!("{what}: {refusal}")));
+                }
                 Try::Answered(answer) => return Ok(answer),
                 Try::Broken(why) => return Err(Failure::Violation(format!("{what}: {why}"))),
                 Try::Unknown(why) => self.pause(start, &format!("{what}: {why}")).await?,

@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::timeout};
 
 const BY_DEVICE: &str = "kit.Login.by_device";
+const DELETE: &str = "kit.OwnData/0.delete";
+/// How a login is refused whose device or identity is unknown.
+pub(super) const NO_ACCOUNT: &str = "linked to no account";
 
 /// An account with one device.
 pub(super) struct Guest {
@@ -25,6 +28,27 @@ impl Load {
         let user =
             login["user"].as_str().ok_or_else(|| Failure::Violation(format!("a login got {login}")))?;
         Ok(Guest { user: user.to_owned(), secret })
+    }
+
+    /// Imports an account with a device and these further fields. Its display name is its id in capitals.
+    pub(super) async fn import(&self, user: &str, mut fields: Value) -> Outcome<Guest> {
+        let secret = format!("{user:_>32}");
+        fields["id"] = json!(user);
+        fields["display_name"] = json!(user.to_uppercase());
+        fields["devices"] = json!([secret]);
+        self.call("kit.Login/0.import", json!({ "user": fields })).await?;
+        Ok(Guest { user: user.to_owned(), secret })
+    }
+
+    /// Asks for the guest's deletion. After a lost answer, the retry may find the account gone.
+    pub(super) async fn delete(&self, guest: &Guest) -> Outcome {
+        let attempt = || async move {
+            match self.visit(Some(guest), DELETE, json!({ "password": null })).await {
+                Try::Broken(why) if why.contains(NO_ACCOUNT) => Try::Answered(Ok(Value::Null)),
+                other => other,
+            }
+        };
+        granted(DELETE, self.insist(DELETE, attempt).await?).map(drop)
     }
 
     /// Calls a route until it is answered, after a login if there is a `guest`. Each try gets its own `args`.

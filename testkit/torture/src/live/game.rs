@@ -1,6 +1,6 @@
 //! What the workers host: every service of the kit, and two small grains of the game.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, path::Path};
 
 use millet::{
     NodeBuilder,
@@ -10,41 +10,50 @@ use millet::{
 use millet_kit::{
     Goods, KitError,
     accounts::providers::Provider,
+    chat::ChatService,
     friends::{FriendsService, Relation},
     matchmaking::Mode,
-    purchases::{Product, Shop},
+    purchases::{AppStore, GooglePlay, Product, Shop},
     rank::Board,
     wallet::WalletService,
 };
 
+use super::stand_ins::{APP, Settings, game::DAY};
 use crate::kit::{self, Clerk, key};
 
 /// The key of the one feed.
 pub(super) const FEED: u64 = 0;
-/// Longer than any run.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const PAGE_MATCHES: usize = 100;
 
-/// Gives a node the game. `steam` is the address of the stand-in.
-pub fn install(node: NodeBuilder, steam: SocketAddr) -> NodeBuilder {
+/// Gives a node the game. `steam` is the address of its stand-in, and `dir` is the node's folder.
+pub fn install(node: NodeBuilder, steam: SocketAddr, dir: &Path) -> anyhow::Result<NodeBuilder> {
+    let settings = Settings::read(dir)?;
+    let shop = Shop::new()
+        .product("gem", Product::consumable(Goods::from([("gems", 1)])))
+        .own("web")
+        .apple(AppStore::new(APP, &settings.apple_root)?)
+        .google(GooglePlay::new(APP, &settings.google_key)?.api_url(&settings.google_url));
     let duel = Mode::teams(2, 1).property("region").timeout(DAY);
     let duel = duel.on_match(|ctx, found| ctx.send::<FeedService>(FEED).append(found.teams.concat()));
-    kit::services()
+    let services = kit::services()
         .orgs(3)
         .board("league", Board::sum().subscores(9))
+        .board("sprint", Board::sum().resets("* * * * *", "UTC").archive(20))
         .queue("duel", duel)
         .accounts()
         .signups_per_address(u32::MAX)
         .wrong_passwords_per_address(u32::MAX)
         .refresh_tokens(DAY)
         .provider("steam", Provider::steam(1, "stand-in", "torture").url(&format!("http://{steam}/")))
-        .shop(Shop::new().product("gem", Product::consumable(Goods::from([("gems", 1)]))).own("web"))
+        .provider("studio", Provider::openid(&settings.issuer_url, "game"))
+        .password_rounds(100)
+        .export_and_delete()
+        .shop(shop)
+        .untradable(["gems"])
+        .mail_needs_account()
         .chat()
-        .desk()
-        .install(node)
-        .grain::<Clerk>()
-        .grain::<Broker>()
-        .grain::<Feed>()
+        .desk();
+    Ok(services.install(node).grain::<Clerk>().grain::<Broker>().grain::<Feed>())
 }
 
 /// Does for the user of its key what no single method of the kit does.
@@ -70,6 +79,11 @@ impl Broker {
     #[outside]
     async fn is_banned(&self, ctx: &Ctx<Self>) -> Result<bool, PlatformError> {
         Ok(ctx.user(ctx.text_key()).status().await?.ban.is_some())
+    }
+
+    #[outside]
+    async fn unread(&self, ctx: &Ctx<Self>) -> Result<usize, PlatformError> {
+        Ok(ctx.get::<ChatService>(ctx.key().clone()).unread().await?)
     }
 
     /// Both sides of a friendship at one moment.

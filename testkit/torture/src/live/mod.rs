@@ -1,8 +1,8 @@
 //! `cargo xtask torture --live`: a whole game on the kit, with PostgreSQL and TLS, under faults. It needs no privilege.
 //!
-//! - `game`: what the nodes host. `steam`: a stand-in for the provider of links. `faults`: the faults.
+//! - `game`: what the nodes host. `steam`, `stand_ins`: its providers and shops. `faults`: the faults.
 //! - `calls`, `devices`: retried calls of servers, and of players' clients through `gateways`. `outcome`: how they end.
-//! - `parts`: runs the rounds of `accounts`, `purchases`, `social`, `matches` and `support`.
+//! - `parts`: runs the rounds of `accounts`, `own_data`, `purchases`, `shops`, `social`, `matches` and `support`.
 //! - `facts`: what their answers have promised. `audit` reads it back.
 
 mod accounts;
@@ -15,9 +15,12 @@ mod game;
 mod gateways;
 mod matches;
 mod outcome;
+mod own_data;
 mod parts;
 mod purchases;
+mod shops;
 mod social;
+pub mod stand_ins;
 mod steam;
 mod support;
 
@@ -45,7 +48,7 @@ use crate::{
 
 /// Between two acts of each of the kit's three exact callers.
 const PAUSE: Duration = Duration::from_millis(1_500);
-/// For their scores and rewards to arrive after the last fault, on a busy machine.
+/// For their scores and rewards to arrive after the last fault, on a busy machine. Each minute of a run adds a second.
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// What a run of the live game is told.
@@ -90,7 +93,7 @@ pub async fn run(options: Options) -> Result<i32> {
     match &outcome {
         Ok(()) => {}
         Err(Failure::Violation(what)) => println!("VIOLATION: {what}"),
-        Err(Failure::Invalid(why)) => println!("INVALID: {why}"),
+        Err(Failure::Invalid(why) | Failure::RateLimited(why)) => println!("INVALID: {why}"),
     }
     if outcome.is_ok() && !options.keep {
         std::fs::remove_dir_all(&dir).context("removing the files of a good run")?;
@@ -112,13 +115,18 @@ async fn play(
     database: &mut Server,
     figures: &mut Value,
 ) -> Outcome {
+    let stand_ins = stand_ins::StandIns::start(dir)?;
     cluster.bring_up(cluster.all()).await?;
     cluster.all().for_each(|i| cluster.node(i).is_made());
     let authority =
         std::fs::read(dir.join(AUTHORITY_FOLDER).join("ca.pem")).context("reading the nodes' CA")?;
     let (stop, stopped) = watch::channel(false);
-    let load = Load::new(cluster, authority, stopped.clone())?;
+    let load = Load::new(cluster, authority, stand_ins, stopped.clone())?;
     let mut faults = Faults::prepare(cluster, &load.ways, seed, dir).await?;
+    // Only accounts get mail.
+    for user in kit::USERS {
+        load.import(user, json!({})).await?;
+    }
     let (length, receipts) = (Duration::from_secs(options.seconds), options.receipts);
     let strikes = async {
         faults.run(database, length, || parts::idle(&load.work.borrow(), receipts).is_empty()).await?;
@@ -126,7 +134,7 @@ async fn play(
         Ok::<_, Failure>(())
     };
     let exact = async {
-        let checked = kit::run(load.ways.clone(), seed, PAUSE, RECOVERY, stopped).await;
+        let checked = kit::run(load.ways.clone(), seed, PAUSE, RECOVERY + length / 60, stopped).await;
         checked.map_err(|why| match why.starts_with(kit::UNANSWERED) {
             true => Failure::Invalid(why),
             false => Failure::Violation(format!("K1 {why}")),

@@ -9,6 +9,8 @@ pub(super) enum Failure {
     Violation(String),
     /// The run shows nothing, as when a call never gets an answer.
     Invalid(String),
+    /// Tries without an answer have used up a user's quota. It ends only the round.
+    RateLimited(String),
 }
 
 impl From<anyhow::Error> for Failure {
@@ -31,4 +33,11 @@ pub(super) fn has_code(answer: &Answer, code: &str) -> bool {
 
 pub(super) fn require(holds: bool, otherwise: impl FnOnce() -> String) -> Outcome {
     if holds { Ok(()) } else { Err(Failure::Violation(otherwise())) }
+}
+
+/// For refusals that come without a code, as those of clients do.
+pub(super) fn require_refusal(route: &str, answer: &Answer, words: &str) -> Outcome {
+    require(answer.as_ref().is_err_and(|refusal| refusal.contains(words)), || {
+        format!("{route} got {answer:?}, not a refusal with {words:?}")
+    })
 }

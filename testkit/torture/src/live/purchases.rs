@@ -84,7 +84,7 @@ async fn pair(load: &Load, receipts: Vec<(u64, Instant)>) -> Outcome<String> {
 }
 
 /// `None` unless one account is credited, and the other is told of the conflict.
-fn winner_of(answers: &(Answer, Answer)) -> Option<usize> {
+pub(super) fn winner_of(answers: &(Answer, Answer)) -> Option<usize> {
     match answers {
         (Ok(_), other) if has_code(other, "conflict") => Some(0),
         (other, Ok(_)) if has_code(other, "conflict") => Some(1),

@@ -1,11 +1,12 @@
-//! Friends with their chat, and guilds with their chat and their board.
+//! Friends with their chat, presence and board, and guilds with their chat and their board.
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{
     calls::{DEADLINE, Load},
     facts::Fact,
-    outcome::Outcome,
+    outcome::{Outcome, require},
 };
 
 /// A friendship stays, ends by a block, or is removed.
@@ -35,6 +36,7 @@ pub(super) async fn friends(load: &Load, n: u64) -> Outcome {
             load.remember(history);
         }
     }
+    read_and_mute(load, &ann, &bob).await?;
     match n % ENDINGS {
         0 => load.remember(friendship),
         1 => {
@@ -49,6 +51,63 @@ pub(super) async fn friends(load: &Load, n: u64) -> Outcome {
         without_retry(load, &bob, &cat, acts).await?;
     }
     Ok(())
+}
+
+/// Each has one unread message of the other. A muted one counts in its conversation, but not in the sum.
+async fn read_and_mute(load: &Load, ann: &str, bob: &str) -> Outcome {
+    let sum = |due: u64| Fact::new(format!("proof.Broker/{ann}.unread"), json!({}), "", json!(due));
+    load.check(&sum(1)).await?;
+    load.call(&format!("kit.Chat/{ann}.mute"), json!({ "user": bob, "is_muted": true })).await?;
+    load.expect(sum(0)).await?;
+    let listed = load.call(&format!("kit.Chat/{bob}.conversations"), json!({})).await?;
+    require(listed[0]["unread_count"] == 1, || format!("{bob} has one unread message, and lists {listed}"))?;
+    load.call(&format!("kit.Chat/{bob}.mark_read"), json!({ "user": ann, "id": listed[0]["last_id"] }))
+        .await?;
+    for (user, due) in [(ann, 1), (bob, 0)] {
+        let route = format!("kit.Chat/{user}.conversations");
+        load.check(&Fact::new(route, json!({}), "*.unread_count", json!([due]))).await?;
+    }
+    Ok(())
+}
+
+/// Two friends see each other on a board. One comes and goes, and a season ends meanwhile.
+pub(super) async fn presence(load: &Load, n: u64) -> Outcome {
+    let [dan, eve] = ["dan", "eve"].map(|name| format!("{name}-{n}"));
+    let (guest, _) = tokio::try_join!(load.import(&dan, json!({})), load.import(&eve, json!({})))?;
+    load.once("kit.Rank/sprint.submit_once", json!({ "id": dan, "user": dan, "score": n })).await?;
+    for (own, other) in [(&dan, &eve), (&eve, &dan)] {
+        load.call(&format!("kit.Friends/{own}.request"), json!({ "user": other })).await?;
+    }
+    league(load, [&dan, &eve]).await?;
+    let (board, args) = (format!("kit.Friends/{eve}.board"), json!({ "board": "league", "skip": null }));
+    load.expect(Fact::new(&board, args.clone(), "rows.*.subscore", json!([1, 0]))).await?;
+    // A row lacks its name whenever the account answers late.
+    let names = json!([eve.to_uppercase(), dan.to_uppercase()]);
+    load.wait_for(&Fact::new(board, args, "rows.*.name", names)).await?;
+
+    let nobody = Fact::new(format!("kit.Friends/{eve}.online"), json!({}), "", json!([]));
+    load.check(&nobody).await?;
+    // A session outlasts its connection by the grace period. That can pass in a fault, so each try logs in.
+    let start = Instant::now();
+    loop {
+        let _profile = load.as_client(Some(&guest), "kit.Account.profile", || json!({})).await?;
+        if load.call(&nobody.route, json!({})).await? == json!([dan]) {
+            break;
+        }
+        load.pause(start, &format!("{eve} does not see {dan} online")).await?;
+    }
+    load.wait_for(&nobody).await?;
+    season_ends(load, &dan, n).await
+}
+
+/// The board keeps 20 seasons of a minute, so the audit cannot read this again.
+async fn season_ends(load: &Load, user: &str, score: u64) -> Outcome {
+    let top = load.call("kit.Leaderboard/0.top", json!({ "board": "sprint", "limit": 1 })).await?;
+    let is_on_time = top["ends_ms"].as_u64().is_some_and(|ms| ms.is_multiple_of(60_000));
+    require(is_on_time, || format!("a season must end at a full minute: {top}"))?;
+    let (route, args) = ("kit.Rank/sprint.user_scores", json!({ "user": user }));
+    load.wait_for(&Fact::new(route, args.clone(), "*.is_current", json!([false]))).await?;
+    load.check(&Fact::new(route, args, "*.row.score", json!([score]))).await
 }
 
 /// Two users act at once, and no retry mends what a crash has left. Whatever has run, both sides must agree.
@@ -86,6 +145,8 @@ pub(super) async fn guild(load: &Load, n: u64) -> Outcome {
     load.remember(Fact::new(of(&rogue, "membership"), json!({}), "", json!(null)));
     let chat = format!("kit.Chat/{leader}.org_history");
     load.expect(Fact::new(chat, json!({ "before": null }), "*.text", json!([rogue, member]))).await?;
+    load.check(&Fact::new(format!("kit.Chat/{leader}.org_status"), json!({}), "unread_count", json!(2)))
+        .await?;
     league(load, [&leader, &member]).await
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn round(load: &Load, n: u64) -> Outcome {
     submit(load, &victim, json!({ "reverse": ledger["entries"][0]["id"] })).await?;
     expect_wallet(load, &thief, json!({})).await?;
 
-    let (receipt, name) = (format!("complaint-{n}"), format!("Hero {n}"));
+    let (receipt, name) = (format!("complaint-{n}"), format!("Hero {n:05}"));
     load.call(CREDIT, sale(&receipt, &victim, 3)).await?;
     submit(load, &victim, json!({ "refund": { "shop": "web", "receipt": receipt } })).await?;
     submit(load, &victim, json!({ "grant": { "gold": 7 } })).await?;
@@ -30,6 +30,14 @@ pub(super) async fn round(load: &Load, n: u64) -> Outcome {
     expect_wallet(load, &victim, json!({ "sword": 1, "gold": 7 })).await?;
     load.remember(Fact::new(format!("kit.Account/{victim}.display_name"), json!({}), "", json!(name)));
     expect_records(load, &victim, &["rename", "grant", "refund", "reverse", "grant"]).await?;
+    let found = |text: &str| {
+        let args = json!({ "text": text, "after": null });
+        Fact::new("kit.Desk/0.search", args, "found.*.user", json!([victim]))
+    };
+    load.check(&found(&victim)).await?;
+    load.check(&found(&receipt)).await?;
+    // A send brings the name to the index.
+    load.wait_for(&found(&name)).await?;
 
     // The thief's wallet must be empty in the audit, so the erasure has to remove this.
     submit(load, &thief, json!({ "grant": { "gold": 1 } })).await?;

@@ -60,7 +60,7 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
             ),
             Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
             Hosts::Game { is_bad } => bad_deploy::install(builder, is_bad, &spec.dir),
-            Hosts::Live { steam } => live::install(builder.grain::<Probe>(), steam),
+            Hosts::Live { steam } => live::install(builder.grain::<Probe>(), steam, &spec.dir)?,
         };
     }
     let io = tokio::runtime::Handle::current();
