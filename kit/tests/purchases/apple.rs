@@ -5,14 +5,6 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair},
-};
-use base64::{
-    Engine as _,
-    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
-};
 use futures::future::join_all;
 use millet::testing::*;
 use millet_kit::{
@@ -20,82 +12,17 @@ use millet_kit::{
     purchases::{AppStore, CASHIER, CashierService, PurchasesRef, Shop},
     wallet::WalletService,
 };
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, IsCa, KeyPair};
-use serde_json::Value;
 
-use super::{APP, buyer, catalogue, open, stored};
+use super::{
+    APP,
+    app_store::{INTERMEDIATE, LEAF, SIGNED_MS, Signer, UNMARKED, new_root},
+    buyer, catalogue, open, stored,
+};
 use crate::game::*;
 
-const SIGNED_MS: u64 = 1_800_000_000_000;
-const LEAF: &[u64] = &[1, 2, 840, 113_635, 100, 6, 11, 1];
-const INTERMEDIATE: &[u64] = &[1, 2, 840, 113_635, 100, 6, 2, 1];
-const UNMARKED: &[u64] = &[1, 2, 840, 113_635, 100, 6, 99];
-
-type Authority = CertifiedIssuer<'static, KeyPair>;
-
-pub struct Signer {
-    pub root: Vec<u8>,
-    header: Value,
-    key: EcdsaKeyPair,
-}
-
-fn params(name: &str, marker: &[u64]) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca =
-        if name == "leaf" { IsCa::ExplicitNoCa } else { IsCa::Ca(BasicConstraints::Unconstrained) };
-    params.not_before = rcgen::date_time_ymd(2020, 1, 1);
-    params.not_after = rcgen::date_time_ymd(2030, 1, 1);
-    params.custom_extensions.push(CustomExtension::from_oid_content(marker, vec![5, 0]));
-    params
-}
-
-fn authority_key() -> KeyPair {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap()
-}
-
-fn new_root() -> Authority {
-    Authority::self_signed(params("root", UNMARKED), authority_key()).unwrap()
-}
-
 impl Signer {
-    pub fn genuine() -> Self {
-        Self::under(&new_root(), INTERMEDIATE, LEAF)
-    }
-
-    fn under(root: &Authority, issuer_marker: &[u64], leaf_marker: &[u64]) -> Self {
-        let issuer = Authority::signed_by(params("issuer", issuer_marker), authority_key(), root).unwrap();
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-        let leaf = params("leaf", leaf_marker).signed_by(&key, &issuer).unwrap();
-        let chain = [leaf.der(), issuer.der(), root.der()].map(|der| STANDARD.encode(der));
-        let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.serialize_der()).unwrap();
-        Self { root: root.der().to_vec(), header: json!({ "alg": "ES256", "x5c": chain }), key }
-    }
-
     fn shop(&self) -> Shop {
         catalogue().apple(AppStore::new(APP, &self.root).unwrap())
-    }
-
-    fn sign(&self, payload: &Value) -> String {
-        let signed = [&self.header, payload].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
-    }
-
-    /// A purchase of 100 gold, with these fields changed.
-    fn transaction(&self, id: u64, changes: Value) -> String {
-        let mut payload = json!({
-            "transactionId": id.to_string(), "originalTransactionId": id.to_string(), "bundleId": APP,
-            "productId": "gold_100", "type": "Consumable", "quantity": 1, "inAppOwnershipType": "PURCHASED",
-            "environment": "Production", "purchaseDate": SIGNED_MS, "signedDate": SIGNED_MS,
-        });
-        payload.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-        self.sign(&payload)
-    }
-
-    fn notification(&self, kind: &str, later_ms: u64, transaction: &str) -> String {
-        let data = json!({ "bundleId": APP, "signedTransactionInfo": transaction });
-        self.sign(&json!({ "notificationType": kind, "signedDate": SIGNED_MS + later_ms, "data": data }))
     }
 }
 

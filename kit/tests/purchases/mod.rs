@@ -1,7 +1,9 @@
 //! A receipt counts once in the whole game. Here are an own shop, refunds, erasure, and the receipts of `redeem`.
 
+mod app_store;
 mod apple;
 mod google;
+mod play;
 
 use millet::{all::CallResult, testing::*};
 use millet_kit::{
@@ -65,7 +67,7 @@ fn a_wrong_key_file_is_refused_before_the_start() {
     let why = |root: &[u8], key: &str| kit(root, key).err().unwrap().message;
     assert!(why(b"no certificate", "{}").contains("Apple's root"));
     let key = json!({ "client_email": "a", "private_key": "hush", "token_uri": "http://127.0.0.1/token" });
-    let message = why(&apple::Signer::genuine().root, &key.to_string());
+    let message = why(&app_store::Signer::genuine().root, &key.to_string());
     assert!(message.contains("RSA key") && !message.contains("hush"), "{message}");
 }
 
