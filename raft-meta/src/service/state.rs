@@ -110,6 +110,7 @@ async fn query(running: &Running, queries: Arc<[Query]>) -> Result<Vec<Found>, S
 
 /// Answers loads until the answer is full.
 fn load(reader: &StateReader, ops: Vec<Op>) -> io::Result<Vec<StateResult>> {
+    reader.read_ahead(&ops);
     let (mut ops, mut results, mut bytes) = (ops.into_iter(), Vec::new(), 0);
     while bytes < ANSWER_BYTES
         && let Some(Op::Load { grain, slot, shard, token }) = ops.next()

@@ -11,10 +11,13 @@ use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use super::{
     Checkpoints, Engine, Put,
     changes::{Changes, Direction, PASSED_ROWS, Scan, size},
+    read_ahead::ReadAhead,
 };
 
 /// A buffer whose rows are overwritten is frozen after this many times its limit. That bounds what a start applies again.
 const WORK_FACTOR: usize = 4;
+/// Rows are read ahead once the engine has this many times the buffer's limit. A smaller one is mostly cached.
+const READ_AHEAD_FACTOR: u64 = 16;
 
 /// An engine that keeps the newest changes in memory, and makes a checkpoint of them from time to time.
 pub(super) struct Checkpointing {
@@ -22,6 +25,7 @@ pub(super) struct Checkpointing {
     checkpoints: Arc<dyn Checkpoints>,
     threads: Arc<dyn Threads>,
     limit: usize,
+    read_ahead: ReadAhead,
 }
 
 struct Shared {
@@ -73,8 +77,9 @@ impl Checkpointing {
         limit: usize,
         threads: Arc<dyn Threads>,
     ) -> Self {
+        let read_ahead = ReadAhead::new(&below);
         let shared = Arc::new(Shared { below, layers: RwLock::default(), committing: Mutex::default() });
-        Self { shared, checkpoints, threads, limit }
+        Self { shared, checkpoints, threads, limit, read_ahead }
     }
 
     fn scan_layers(&self, scan: Scan<'_>) -> io::Result<Vec<(Bytes, Bytes)>> {
@@ -107,6 +112,15 @@ impl Engine for Checkpointing {
         let changed = layers.active.get(key).or_else(|| layers.frozen.get(key));
         drop(layers);
         changed.map_or_else(|| self.shared.below.get(key), Ok)
+    }
+
+    fn read_ahead(&self, keys: &mut dyn Iterator<Item = Bytes>) {
+        if self.checkpoints.bytes() / READ_AHEAD_FACTOR > self.limit as u64 {
+            let layers = self.shared.layers.read();
+            let unbuffered = keys.filter(|key| layers.active.get(key).is_none()).collect();
+            drop(layers);
+            self.read_ahead.request(unbuffered, &*self.threads);
+        }
     }
 
     fn apply(&self, puts: &[Put], mark: Option<&[u8]>) -> io::Result<()> {

@@ -14,6 +14,7 @@ mod copy;
 #[cfg(feature = "engines")]
 mod extents;
 mod memtable;
+mod read_ahead;
 #[cfg(feature = "engines")]
 mod redb;
 mod seal;
@@ -45,6 +46,8 @@ pub trait Engine: Send + Sync + 'static {
     fn name(&self) -> &'static str;
     /// The value of a key.
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>>;
+    /// Announces the keys that the caller is about to get. The engine may read them from its disk meanwhile.
+    fn read_ahead(&self, _keys: &mut dyn Iterator<Item = Bytes>) {}
     /// Makes all changes and sets the mark (if there is one), or does none of it, also in a crash of the process.
     fn apply(&self, puts: &[Put], mark: Option<&[u8]>) -> io::Result<()>;
     /// Keys from `from` on, in order, with their values: at least one if there is one, at most `items`,

@@ -132,6 +132,9 @@ impl StateGroup {
         match command {
             StateCommand::Batch(ops) => apply_ops(rows, entry, ops.iter().map(|op| (op, Terms::PLAIN))),
             StateCommand::Packed { mut ops, quota_bytes, timed_limit } => {
+                // The leader has just read the bases of its patches.
+                let unread = ops.iter().filter(|op| !(entry.wanted && op.has_patches()));
+                read_heads_ahead(rows.engine, unread.map(|packed| &packed.op));
                 if ops.iter().any(PackedOp::has_patches) {
                     // Short entries become large values, which must not pile up in memory.
                     if !rows.changes.is_empty() {
@@ -228,6 +231,11 @@ impl StateReader {
         Rows::new(&*self.rows.engine).load_at(grain, slot, shard, token)
     }
 
+    /// Announces the operations whose states are read next.
+    pub fn read_ahead(&self, ops: &[Op]) {
+        read_heads_ahead(&*self.rows.engine, ops.iter());
+    }
+
     /// Answers the first query, and as many more as fit into one answer. Reads the disk, as the other methods do.
     pub fn query(&self, queries: &[Query]) -> io::Result<Vec<Found>> {
         let _whole = self.rows.whole()?;
@@ -237,6 +245,7 @@ impl StateReader {
     /// The patches of each operation against the values that are applied here. Those may be outdated.
     pub fn patches(&self, ops: &[Op]) -> io::Result<Vec<Patches>> {
         let _whole = self.rows.whole()?;
+        self.read_ahead(ops);
         let rows = Rows::new(&*self.rows.engine);
         ops.iter().map(|op| Patches::make(&rows, &self.changing, op)).collect()
     }
@@ -277,6 +286,18 @@ impl StateReader {
         }
         Ok((applied(engine)?.index == before).then(|| (before, hash.digest())))
     }
+}
+
+fn read_heads_ahead<'a>(engine: &dyn Engine, ops: impl Iterator<Item = &'a Op>) {
+    let states = ops.flat_map(|op| {
+        let read = match op {
+            Op::Open { grain, slot, .. } | Op::Load { grain, slot, .. } => Some((grain, &slot[..])),
+            Op::OpenShard { .. } | Op::Write { .. } | Op::Commit(_) => None,
+        };
+        read.into_iter().chain(patch::writes(op).map(|(write, _)| (write.grain, write.slot)))
+    });
+    let valid = states.filter(|(_, slot)| slot.len() <= limits::SLOT_BYTES);
+    engine.read_ahead(&mut valid.map(|(grain, slot)| rows::head_key(grain, slot)));
 }
 
 /// Applies all operations of an entry, and returns as many results as fit into its reply.

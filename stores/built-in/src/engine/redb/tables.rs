@@ -19,12 +19,12 @@ use parking_lot::Mutex;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, Table, TableDefinition, WriteTransaction};
 
 use super::{
-    super::{Put, View, failed, page, successor},
+    super::{Put, View, failed, successor},
     blocks::{Backend, Blocks},
     folder::is_damage,
+    pairs::{self, Reader, copied},
 };
 
-const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
 const MARK: TableDefinition<'_, (), &[u8]> = TableDefinition::new("applied");
 /// The bytes of all rows: now, and the most since the last compaction.
 const SIZE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("size");
@@ -80,7 +80,11 @@ impl Tables {
         self.next_view = tx.open_table(OLD)?.last()?.map_or(0, |(key, _)| key.value().0 + 1).into();
         self.bytes = bytes.into();
         tx.open_table(MARK)?.get(())?;
+        let lacks_pairs = matches!(Reader::open(&tx), Err(redb::Error::TableDoesNotExist(_)));
         drop(tx);
+        if lacks_pairs {
+            self.write(&[], None)?;
+        }
         if most >= COMPACT_BYTES && bytes < most / 2 {
             tracing::info!(bytes, most, "the state engine gives space back");
             self.db.compact()?;
@@ -96,7 +100,7 @@ impl Tables {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.with(|db| Ok(db.begin_read()?.open_table(ROWS)?.get(key)?.as_ref().map(copied)))
+        self.with(|db| pairs::get(&db.begin_read()?, key))
     }
 
     pub(super) fn mark(&self) -> io::Result<Option<Bytes>> {
@@ -104,11 +108,11 @@ impl Tables {
     }
 
     pub(super) fn scan(&self, from: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
-        self.with(|db| page(db.begin_read()?.open_table(ROWS)?.range(from..)?.map(row), items, bytes))
+        self.with(|db| Reader::open(&db.begin_read()?)?.scan(from, items, bytes))
     }
 
     pub(super) fn scan_back(&self, to: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
-        self.with(|db| page(db.begin_read()?.open_table(ROWS)?.range(..to)?.rev().map(row), items, bytes))
+        self.with(|db| Reader::open(&db.begin_read()?)?.scan_back(to, items, bytes))
     }
 
     /// One synced commit.
@@ -154,23 +158,19 @@ impl Tables {
 
     /// Returns the bytes of all rows.
     fn change_rows(&self, tx: &WriteTransaction, puts: &[Put]) -> Result<u64, redb::Error> {
-        let (mut rows, mut olds) = (tx.open_table(ROWS)?, tx.open_table(OLD)?);
+        let mut olds = tx.open_table(OLD)?;
         let (positions, mut bytes) = (self.positions.lock().clone(), self.bytes());
         sabotage!(S3, let positions = Positions::new());
-        for (key, value) in puts {
-            let old = match value {
-                Some(value) => rows.insert(&key[..], &value[..])?,
-                None => rows.remove(&key[..])?,
-            };
-            let old = old.as_ref().map(|old| old.value());
+        pairs::change(tx, puts, |key, old, new| {
             let size = |value: Option<&[u8]>| value.map_or(0, |value| (key.len() + value.len()) as u64);
-            bytes = (bytes + size(value.as_deref())).saturating_sub(size(old));
+            bytes = (bytes + size(new)).saturating_sub(size(old));
             for (id, position) in &positions {
-                if key >= position && old != value.as_deref() && olds.get((*id, &key[..]))?.is_none() {
-                    olds.insert((*id, &key[..]), old)?;
+                if key >= &position[..] && old != new && olds.get((*id, key))?.is_none() {
+                    olds.insert((*id, key), old)?;
                 }
             }
-        }
+            Ok(())
+        })?;
         sweep(&mut olds, &positions, puts.len() + SWEEP_ROWS)?;
         Ok(bytes)
     }
@@ -206,7 +206,7 @@ impl Pinned {
     /// The next keys that have a row or an old value, with their values at the pin.
     fn read(&self, db: &Database) -> Result<BTreeMap<Bytes, Option<Bytes>>, redb::Error> {
         let (tx, from) = (db.begin_read()?, &self.position[..]);
-        let rows = page(tx.open_table(ROWS)?.range(from..)?.map(row), PAGE_ROWS, PAGE_BYTES)?;
+        let rows = Reader::open(&tx)?.scan(from, PAGE_ROWS, PAGE_BYTES)?;
         let (last, mut bytes) = (rows.last().map(|(key, _)| key.clone()), 0);
         let mut found = BTreeMap::from_iter(rows.into_iter().map(|(key, value)| (key, Some(value))));
         let olds = tx.open_table(OLD)?;
@@ -245,17 +245,6 @@ impl Drop for Pinned {
     fn drop(&mut self) {
         self.tables.positions.lock().remove(&self.id);
     }
-}
-
-type Guard<'a> = redb::AccessGuard<'a, &'static [u8]>;
-
-fn copied(bytes: &Guard<'_>) -> Bytes {
-    Bytes::copy_from_slice(bytes.value())
-}
-
-fn row(found: redb::Result<(Guard<'_>, Guard<'_>)>) -> Result<(Bytes, Bytes), redb::Error> {
-    let (key, value) = found?;
-    Ok((copied(&key), copied(&value)))
 }
 
 /// Names the folder, and tells damage (`InvalidData`) from a failing disk. redb reports a cause only once.

@@ -59,8 +59,10 @@ fn after(disk: &SimDisk, cut: Cut) -> SimDisk {
     disk
 }
 
+/// Seven keys of values, those of their heads, seven others, and so on. The engine may store a head with its value.
 fn key(number: u64) -> Bytes {
-    Bytes::copy_from_slice(&number.to_be_bytes())
+    let (kind, name) = (b"vhr"[(number / 7 % 3) as usize], number / 21 * 7 + number % 7);
+    [&[kind][..], &name.to_be_bytes()].concat().into()
 }
 
 fn put(number: u64, fill: u64, bytes: u64) -> Put {

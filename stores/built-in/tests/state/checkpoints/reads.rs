@@ -44,7 +44,7 @@ fn s3_views_keep_their_rows_through_changes_and_a_switch() {
         assert_eq!(checkpoints.bytes(), bytes as u64);
         if views.len() < 2 {
             let view = checkpoints.pin().unwrap();
-            assert_eq!(view.mark(), Some(key(index)));
+            assert_eq!(view.mark().unwrap()[..], index.to_be_bytes());
             views.push((view, rows.clone()));
         }
         if index.is_multiple_of(25) {
@@ -80,13 +80,13 @@ fn s3_old_values_are_swept_after_their_view_or_its_process_has_ended() {
 
 #[test]
 fn the_write_buffer_and_its_engine_are_one_map() {
-    for limit in [0, 30_000, 70_000, 200_000] {
+    for (limit, largest) in [(0, 60), (0, 2000), (30_000, 60), (70_000, 60), (200_000, 60), (200_000, 2000)] {
         let (threads, dice) = (Arc::new(Queued::default()), SeededEntropy::new(limit as u64));
         let engine = engine::buffered(open(&SimDisk::new()).unwrap(), limit, threads.clone());
         let mut rows = Rows::new();
         for index in 1..=60 {
-            change_both(&*engine, &mut rows, &dice, 60, index);
-            assert_eq!(engine.mark().unwrap(), Some(key(index)));
+            change_both(&*engine, &mut rows, &dice, largest, index);
+            assert_eq!(engine.mark().unwrap().unwrap()[..], index.to_be_bytes());
             match dice.below(20) {
                 0 => {
                     engine.wipe().unwrap();

@@ -1,6 +1,9 @@
-//! Which engine a start chooses, and how much of it the start reads.
+//! Which engine a start chooses, and how much of it the start and the first calls read.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::{
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Instant,
+};
 
 use millet_core::world::{Disk, DiskFile};
 
@@ -48,6 +51,50 @@ fn bytes_of_start(disk: &SimDisk) -> usize {
     let engine = engine::open(EngineKind::Redb, disk.clone(), Path::new(DIR), 1 << 20).unwrap();
     assert!(engine.mark().unwrap().is_some());
     disk.1.load(Relaxed)
+}
+
+#[test]
+fn rows_that_were_read_ahead_need_no_disk_and_the_threads_end_with_the_engine() {
+    let disk = SimDisk::new();
+    let rows = Vec::from_iter((0..300).map(|number| put(number, 1, 3000)));
+    open(&disk).unwrap().apply(&rows, Some(b"mark")).unwrap();
+    let disk = Arc::new(Counted(disk, Arc::default()));
+    let start = || engine::open(EngineKind::Redb, disk.clone(), Path::new(DIR), 16 << 20).unwrap();
+    let keys = || (0..300).step_by(21).map(key);
+    let read_all = |engine: &dyn Engine| keys().for_each(|key| assert!(engine.get(&key).unwrap().is_some()));
+    read_all(&*start());
+    let all_bytes = disk.1.swap(0, Relaxed);
+
+    let (below, threads) = (start(), Arc::new(Queued::default()));
+    let engine = engine::buffered(below.clone(), 1000, threads.clone());
+    engine.get(&key(0)).unwrap();
+    engine.read_ahead(&mut keys());
+    let running = std::thread::spawn(move || threads.run_all());
+    let begun = Instant::now();
+    while disk.1.load(Relaxed) < all_bytes {
+        assert!(begun.elapsed().as_secs() < 60, "the rows are not read");
+        std::thread::yield_now();
+    }
+    drop(engine);
+    running.join().unwrap();
+    read_all(&*below);
+    assert_eq!(disk.1.load(Relaxed), all_bytes);
+}
+
+#[test]
+fn a_value_comes_from_the_disk_with_its_head() {
+    let disk = SimDisk::new();
+    let engine = open(&disk).unwrap();
+    // Heads first, as in an install.
+    for (numbers, bytes) in [(7..14, 66), (0..7, 3000)] {
+        engine.apply(&Vec::from_iter(numbers.map(|number| put(number, 1, bytes))), Some(b"mark")).unwrap();
+    }
+    let disk = Arc::new(Counted(disk.fork(), Arc::default()));
+    let engine = engine::open(EngineKind::Redb, disk.clone(), Path::new(DIR), 1 << 20).unwrap();
+    assert_eq!(engine.get(&key(10)).unwrap(), put(10, 1, 66).1);
+    disk.1.store(0, Relaxed);
+    assert_eq!(engine.get(&key(3)).unwrap(), put(3, 1, 3000).1);
+    assert_eq!(disk.1.load(Relaxed), 0);
 }
 
 /// A disk or a file, and the bytes read from it.
