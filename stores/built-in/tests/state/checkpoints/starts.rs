@@ -58,12 +58,16 @@ fn rows_that_were_read_ahead_need_no_disk_and_the_threads_end_with_the_engine() 
     let disk = SimDisk::new();
     let rows = Vec::from_iter((0..300).map(|number| put(number, 1, 3000)));
     open(&disk).unwrap().apply(&rows, Some(b"mark")).unwrap();
-    let disk = Arc::new(Counted(disk, Arc::default()));
-    let start = || engine::open(EngineKind::Redb, disk.clone(), Path::new(DIR), 16 << 20).unwrap();
+    let read_bytes = Arc::new(AtomicUsize::new(0));
+    let start = || {
+        let disk = Arc::new(Counted(disk.fork(), read_bytes.clone()));
+        engine::open(EngineKind::Redb, disk, Path::new(DIR), 16 << 20).unwrap()
+    };
     let keys = || (0..300).step_by(21).map(key);
     let read_all = |engine: &dyn Engine| keys().for_each(|key| assert!(engine.get(&key).unwrap().is_some()));
-    read_all(&*start());
-    let all_bytes = disk.1.swap(0, Relaxed);
+    let twin = start();
+    read_all(&*twin);
+    let all_bytes = read_bytes.swap(0, Relaxed);
 
     let (below, threads) = (start(), Arc::new(Queued::default()));
     let engine = engine::buffered(below.clone(), 1000, threads.clone());
@@ -71,14 +75,14 @@ fn rows_that_were_read_ahead_need_no_disk_and_the_threads_end_with_the_engine() 
     engine.read_ahead(&mut keys());
     let running = std::thread::spawn(move || threads.run_all());
     let begun = Instant::now();
-    while disk.1.load(Relaxed) < all_bytes {
+    while read_bytes.load(Relaxed) < all_bytes {
         assert!(begun.elapsed().as_secs() < 60, "the rows are not read");
         std::thread::yield_now();
     }
     drop(engine);
     running.join().unwrap();
     read_all(&*below);
-    assert_eq!(disk.1.load(Relaxed), all_bytes);
+    assert_eq!(read_bytes.load(Relaxed), all_bytes);
 }
 
 #[test]
