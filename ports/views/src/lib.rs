@@ -57,14 +57,17 @@ pub struct Deps {
     pub spawner: Arc<dyn Spawner>,
     /// For the values and patches of all watched views.
     pub budget: Arc<Budget>,
-    /// The runtime's resource in which methods leave their parts.
-    pub drafts: Arc<Drafts>,
 }
 
-/// What answers gateways on a node with these views.
+/// As [`viewer_with_parts`], for a runtime without [`Drafts`].
 pub fn viewer(deps: Deps, declared: Vec<Declared>) -> Viewer {
+    viewer_with_parts(deps, Arc::default(), declared)
+}
+
+/// What answers gateways on a node with these views. Their methods leave parts in `drafts`, a resource of the runtime.
+pub fn viewer_with_parts(deps: Deps, drafts: Arc<Drafts>, declared: Vec<Declared>) -> Viewer {
     let declared = declared.into_iter().map(|view| (MethodId::of(view.method).0, Arc::new(view))).collect();
-    let views = Arc::new(Views { deps: Arc::new(deps), declared, sources: Mutex::default() });
+    let views = Arc::new(Views { deps: Arc::new(deps), drafts, declared, sources: Mutex::default() });
     Box::new(move |watched, request| Box::pin(views.clone().answer(watched, request)))
 }
 
@@ -73,6 +76,7 @@ type Jobs = mpsc::Sender<Box<Job>>;
 
 struct Views {
     deps: Arc<Deps>,
+    drafts: Arc<Drafts>,
     declared: Vec<(u32, Arc<Declared>)>,
     /// By activation and method.
     sources: Mutex<BTreeMap<(usize, u32), Jobs>>,
@@ -104,7 +108,8 @@ impl Views {
         send(&sender)?;
         sources.insert(key, sender);
         drop(sources);
-        let (mut source, views) = (Source::new(self.deps.clone(), view.clone(), watched, jobs), self.clone());
+        let mut source = Source::new(self.deps.clone(), self.drafts.clone(), view.clone(), watched, jobs);
+        let views = self.clone();
         let task = async move {
             let Err(why) = source.serve().await;
             views.sources.lock().remove(&key);

@@ -18,7 +18,7 @@ use millet_edge::{
     view::{
         Changed, REFRESH, VIEW_BYTES, ViewName,
         by_user::FullRead,
-        draft::{Draft, PLACEHOLDER},
+        draft::{Draft, Drafts, PLACEHOLDER},
         failure,
     },
 };
@@ -55,6 +55,7 @@ pub(crate) struct Job {
 
 pub(crate) struct Source {
     deps: Arc<Deps>,
+    drafts: Arc<Drafts>,
     view: Arc<Declared>,
     name: ViewName,
     watched: Watched,
@@ -72,6 +73,7 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn new(
         deps: Arc<Deps>,
+        drafts: Arc<Drafts>,
         view: Arc<Declared>,
         watched: Watched,
         jobs: mpsc::Receiver<Box<Job>>,
@@ -81,6 +83,7 @@ impl Source {
         Self {
             share: deps.budget.share(),
             deps,
+            drafts,
             view,
             name,
             watched,
@@ -156,7 +159,7 @@ impl Source {
         let (grain, args) = (self.name.grain.clone(), self.view.codec.arguments("{}")?);
         let user = (self.view.audience == Audience::Owner).then(|| grain.key.to_string());
         let request = RequestId(self.deps.entropy.next_u128());
-        let awaited = self.deps.drafts.begin(request, grain.clone());
+        let awaited = self.drafts.begin(request, grain.clone());
         let outcome = call(&self.deps, request, (grain, MethodId(self.name.method)), args, user).await;
         let bytes = outcome.as_ref().map_or(0, |result| u32::try_from(result.len()).unwrap_or(u32::MAX));
         let draft = awaited.finish();

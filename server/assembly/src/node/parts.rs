@@ -146,9 +146,8 @@ impl Parts {
                 (world.clock.clone(), world.entropy.clone(), world.spawner.clone());
             let budget = clients::budget(&config.node);
             let drafts = runtime.resource().expect("the builder was given it");
-            let deps =
-                millet_views::Deps { owners: directory.clone(), clock, entropy, spawner, budget, drafts };
-            runtime.commits().set_viewer(millet_views::viewer(deps, views));
+            let deps = millet_views::Deps { owners: directory.clone(), clock, entropy, spawner, budget };
+            runtime.commits().set_viewer(millet_views::viewer_with_parts(deps, drafts, views));
         }
         if let Some(routes) = &mut routes {
             middleware.into_iter().for_each(|add| add(routes, runtime.grains()));
