@@ -307,7 +307,7 @@ impl RuntimeBuilder {
             deps.commits.set_on_drop(on_drop.clone());
         }
         let mut hosts = Hosts::default();
-        let mut bindings: Vec<Bindings> = (0..STRIPES).map(|_| Bindings::default()).collect();
+        let mut bindings: [Bindings; STRIPES] = Default::default();
         let mut services = Vec::new();
         for r in self.types {
             let ty = checked(&r, &hosts)?;
@@ -324,8 +324,8 @@ impl RuntimeBuilder {
             services.push(r.service);
             (r.install)(ty, r.options, &deps, &mut hosts, &mut bindings);
         }
-        let bindings: Vec<_> = bindings.into_iter().map(Arc::new).collect();
-        deps.bindings.get_or_init(|| bindings.iter().map(Arc::downgrade).collect());
+        let bindings = bindings.map(Arc::new);
+        deps.bindings.get_or_init(|| bindings.each_ref().map(Arc::downgrade));
         timers.start();
         for host in hosts.by_name.values() {
             host.start();

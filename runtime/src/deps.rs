@@ -63,7 +63,7 @@ pub(crate) struct Deps {
     /// One permit for each search for a ring of calls.
     pub(crate) ring_searches: Semaphore,
     /// One set per stripe. Weak, so that they are dropped with the runtime.
-    pub(crate) bindings: OnceLock<Vec<Weak<Bindings>>>,
+    pub(crate) bindings: OnceLock<[Weak<Bindings>; STRIPES]>,
     /// `Runtime::slots_for_scan`, for code that has no runtime.
     pub(crate) declared_slots: OnceLock<Box<DeclaredSlots>>,
 }
@@ -119,7 +119,7 @@ impl Bindings {
         self.hosted.insert(TypeId::of::<B>(), Arc::new(binding));
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get_or<B: Any + Send + Sync>(&self, foreign: impl FnOnce() -> B) -> Arc<B> {
         let found = match self.hosted.get(&TypeId::of::<B>()) {
             Some(hosted) => hosted.clone(),

@@ -23,7 +23,7 @@ use crate::{
     calling::{binding::Binding, routed, wait::late},
     deps::{Bindings, Deps},
     hosts::AnyHost,
-    stripe::stripe,
+    stripe::{STRIPES, stripe},
     tasks::RunGroup,
 };
 
@@ -50,7 +50,7 @@ pub struct Runtime {
     pub(crate) deps: Arc<Deps>,
     pub(crate) hosts: Hosts,
     /// One set of bindings for each stripe.
-    pub(crate) bindings: Vec<Arc<Bindings>>,
+    pub(crate) bindings: [Arc<Bindings>; STRIPES],
     pub(crate) services: Vec<ServiceInfo>,
     /// What the nodes that got grains in the last rounds of rebalancing will report, and until when to believe it.
     pub(crate) expected_loads: Mutex<BTreeMap<NodeId, (u64, BootTime)>>,
@@ -58,7 +58,7 @@ pub struct Runtime {
 
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
-    #[inline]
+    #[inline(always)]
     pub fn get<S: Addressable<Interface: Hosted>>(
         &self,
         key: impl IntoKey<S>,

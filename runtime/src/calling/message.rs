@@ -211,12 +211,24 @@ impl Header {
 
     /// The header of a turn that has no caller: a timer, a continuation, `activate`.
     pub(crate) fn background(now: BootTime, request: RequestId) -> Self {
+        Self::local(request, now, now.after(limits::DEFAULT_DEADLINE), Trail::default(), true)
+    }
+
+    /// The header of a message that is made on this node.
+    #[inline(always)]
+    pub(crate) fn local(
+        request: RequestId,
+        sent: BootTime,
+        deadline: BootTime,
+        trail: Trail,
+        one_way: bool,
+    ) -> Self {
         Self {
-            sent: now,
-            deadline: now.after(limits::DEFAULT_DEADLINE),
+            sent,
+            deadline,
             request,
-            trail: Trail::default(),
-            one_way: true,
+            trail,
+            one_way,
             is_routed: false,
             waited: Waited::default(),
             weight: Weight::default(),

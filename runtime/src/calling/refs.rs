@@ -11,7 +11,7 @@ use std::{
 
 use millet_core::{
     BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, MethodInfo,
-    Outcome, PlatformError, Service, limits,
+    Outcome, PlatformError, RequestId, Service, limits,
     marks::{Marks, OnceMark},
     retries::is_repeatable,
 };
@@ -27,7 +27,7 @@ use super::{
     wait::{Heard, hear, too_late},
     wire_reply::unanswered,
 };
-use crate::{Hosted, HostedMethod, Reply, backlog::Weight, deps::Deps, metrics::meter::Waited};
+use crate::{Hosted, HostedMethod, Reply, deps::Deps};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
@@ -170,7 +170,9 @@ impl<S: Hosted> GrainRef<S> {
         }
         let now = self.binding.deps.clock.boottime();
         let called = {
-            let header = self.header::<M>(to, now, false).inspect_err(|error| self.note_failed(error))?;
+            let (request, deadline, trail) =
+                self.prepare::<M>(to, now, false).inspect_err(|error| self.note_failed(error))?;
+            let header = Header::local(request, now, deadline, trail, false);
             match self.leaves_now() && !self.retries::<M>() {
                 true => self.send::<M>(to, args, header, now),
                 false => Called::Waits(Box::pin(self.send_when_valid::<M>(to, args, header))),
@@ -319,14 +321,15 @@ impl<S: Hosted> GrainRef<S> {
         }
     }
 
-    /// Builds the header. Refuses a call without time, a call cycle, and a context that is too large.
+    /// A message's id, deadline and trail. Refuses a call without time, a call cycle, and a context that is too large.
+    /// A whole `Header` would leave the `Result` in overlapping pieces, whose loads stall the processor.
     #[inline(always)]
-    fn header<M: HostedMethod<Service = S>>(
+    fn prepare<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
         now: BootTime,
         one_way: bool,
-    ) -> Result<Header, PlatformError> {
+    ) -> Result<(RequestId, BootTime, Trail), PlatformError> {
         let mut trail = match self.origin.is_none() && self.context.is_empty() {
             true => Trail::default(),
             false => self.trail(to, M::INFO.shared, one_way).map_err(|kind| {
@@ -351,16 +354,7 @@ impl<S: Hosted> GrainRef<S> {
         if deadline <= now && !one_way {
             return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
         }
-        Ok(Header {
-            sent: now,
-            deadline,
-            request,
-            trail,
-            one_way,
-            is_routed: false,
-            waited: Waited::default(),
-            weight: Weight::default(),
-        })
+        Ok((request, deadline, trail))
     }
 
     /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.

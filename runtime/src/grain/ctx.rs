@@ -45,9 +45,10 @@ pub(crate) type Work<G> = Box<dyn for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFu
 pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync>;
 
 /// The context of one turn.
+#[repr(C)] // Behind the padding of `origin`, the header would be copied by unaligned loads, which stall.
 pub struct Ctx<G: Grain> {
-    pub(super) act: Arc<Activation<G>>,
     pub(super) header: Header,
+    pub(super) act: Arc<Activation<G>>,
     pub(super) shared: bool,
     /// `millet-commit` runs the turn, and decides what becomes of its changes and its answer.
     pub(super) lent_for: Option<Cause>,

@@ -26,7 +26,8 @@ impl<S: Hosted> GrainRef<S> {
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let mut header = self.header::<M>(to, now, true)?;
+        let (request, deadline, trail) = self.prepare::<M>(to, now, true)?;
+        let mut header = Header::local(request, now, deadline, trail, true);
         if let Some(origin) = self.origin.as_ref().filter(|origin| !origin.is_open()) {
             return self
                 .tell_gated(origin, self.envelope::<M>(to, &args, &header))
