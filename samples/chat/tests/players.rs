@@ -24,3 +24,12 @@ async fn players_hear_each_other_also_after_a_crash() {
     ada.call("chat.Channel/lobby.say", json!({ "text": "again" })).await.unwrap();
     assert_eq!(bob.event("said").await["text"], "again");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_player_resumes_at_a_node_that_was_added_later() {
+    let mut cluster = Cluster::start(1, |node| node.grain::<Door>().grain::<Channel>()).await.unwrap();
+    let ada = cluster.player(0);
+    ada.call("chat.Door.enter", json!({ "name": "ada" })).await.unwrap();
+    cluster.roll_out(|node| node.grain::<Door>().grain::<Channel>(), async |_| {}).await.unwrap();
+    eventually(async || ada.call("chat.Channel/lobby.join", json!({})).await.ok()).await;
+}

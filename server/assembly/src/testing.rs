@@ -29,6 +29,7 @@ use millet_core::{
 pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
+use player::Gateways;
 pub use player::{Player, WatchedView};
 use random::{Seeded, SplitMix};
 pub use serde_json::json;
@@ -49,6 +50,7 @@ pub struct Cluster {
     nodes: Vec<Option<Node>>,
     /// The nodes that host nothing.
     callers: Vec<usize>,
+    gateways: Gateways,
     faults: Arc<Faults>,
     describe: Describe,
     memory: Memory,
@@ -136,6 +138,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: Vec::new(),
             callers: Vec::new(),
+            gateways: Gateways::default(),
             faults,
             describe,
             memory,
@@ -177,6 +180,7 @@ impl Cluster {
             return Err(refusal);
         }
         self.faults.state.lock().lives.insert(number, (life, Arc::downgrade(node.directory())));
+        self.gateways.lock().extend(node.client_address());
         self.nodes.push(Some(node));
         Ok(number)
     }
@@ -235,7 +239,7 @@ impl Cluster {
         self.running().next().expect("no node runs; add one").get::<S>(key)
     }
 
-    /// A player who connects to this node. If that goes, he resumes at another of the nodes that run now.
+    /// A player who connects to this node. If that goes, he resumes at another, also at one that was added later.
     ///
     /// # Panics
     /// If the node does not run, or none of its grains has a method for clients.
@@ -243,8 +247,7 @@ impl Cluster {
     pub fn player(&self, number: usize) -> Player {
         let first =
             self.node(number).client_address().expect("a grain has a method that is marked #[client]");
-        let others = self.running().filter_map(Node::client_address);
-        Player::new(&self.world, std::iter::once(first).chain(others).collect())
+        Player::new(&self.world, first, self.gateways.clone())
     }
 
     /// Ends a node as `kill -9` would: it saves nothing and tells nobody. Its grains start on other nodes when its

@@ -7,6 +7,7 @@ use millet_edge::{
     bot::{Bot, Dial, Failure, Heard, Options},
 };
 use millet_world::World;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -17,6 +18,9 @@ const UNREAD: usize = 65_536;
 /// A gateway that is silent for so long is asked for a sign of life, as the SDK does.
 const SILENCE: Duration = Duration::from_secs(2);
 
+/// The addresses of all gateways that a cluster has started. Those that have gone refuse connections.
+pub(super) type Gateways = Arc<Mutex<Vec<SocketAddr>>>;
+
 /// A client of the gateways; see [`Cluster::player`](super::Cluster::player). Dropping it breaks its connection.
 pub struct Player {
     bot: Bot,
@@ -24,13 +28,13 @@ pub struct Player {
 }
 
 impl Player {
-    /// Connects to the first of `gateways` that runs, now and after each loss.
-    pub(super) fn new(world: &World, gateways: Arc<[SocketAddr]>) -> Self {
+    /// Connects to `first`, or else to the oldest of `gateways` that runs, now and after each loss.
+    pub(super) fn new(world: &World, first: SocketAddr, gateways: Gateways) -> Self {
         let net = world.net.clone();
         let dial: Dial = Box::new(move || {
-            let (net, gateways) = (net.clone(), gateways.clone());
+            let (net, gateways) = (net.clone(), gateways.lock().clone());
             Box::pin(async move {
-                for gateway in gateways.iter() {
+                for gateway in std::iter::once(first).chain(gateways) {
                     if let Ok(stream) = net.connect(&gateway.to_string()).await {
                         return Ok(Box::new(stream) as Box<dyn Socket>);
                     }
