@@ -9,7 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use millet::{
     PagedTable, Table,
     core::{
@@ -17,7 +17,7 @@ use millet::{
         store::{Commit, RowPage, RowRange, StateStore, StoreError, Stored, Token, Version, Write},
     },
     prelude::*,
-    testing::{Cluster, grain_id, pass},
+    testing::{Cluster, StoreFault, Writes, grain_id, pass},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -25,6 +25,7 @@ use crate::stage::SECOND;
 
 thread_local! {
     static IS_HOT: Cell<bool> = const { Cell::new(true) };
+    static READ_ERROR: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 /// Does the same with both tables, and compares what they return.
@@ -90,6 +91,31 @@ impl Twins {
         }
         Ok(lowest)
     }
+
+    /// Notes its error, because the caller hears only that of the commit.
+    async fn read_late(&mut self, _: &Ctx<Self>) -> Result<(), PlatformError> {
+        pass(SECOND).await;
+        READ_ERROR.set(self.paged.range(.., 1).await.err().map(|error| error.to_string()));
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_after_a_failed_commit_names_that_failure() {
+    let cluster = Cluster::start(1, |node| node.grain::<Twins>()).await.unwrap();
+    let twins = cluster.get::<TwinsService>(1);
+    twins.fill(5, 6).await.unwrap();
+    cluster.slow_store(SECOND / 10);
+    let refusal = StoreFault::Refuse(StoreError::Invalid("not today".into()));
+    let _trap = cluster.inject(Writes::of::<TwinsService>(1), refusal);
+    let (filled, read) = join(twins.fill(1, 2), twins.read_late()).await;
+    assert!(filled.is_err() && read.is_err());
+    let said = READ_ERROR.take().unwrap();
+    assert!(
+        ["an earlier commit", "not today", "Call again"].iter().all(|part| said.contains(part)),
+        "{said}"
+    );
+    assert_eq!(twins.fill(7, 8).await, Ok(Some(5)));
 }
 
 #[tokio::test(start_paused = true)]

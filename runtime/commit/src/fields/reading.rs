@@ -10,11 +10,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::{FutureExt, future::join_all};
 use millet_core::{
     BoxFuture, ErrorKind, PlatformError, limits, sabotage,
     store::{Page, RowPage, RowRange, Version},
 };
+use tokio::task::coop::unconstrained;
 
 use crate::fields::{
     key::Span,
@@ -91,6 +92,16 @@ impl Cursor {
         let page = read_page(&**owner, &self.slot, &self.range).await?;
         if (base..=self.version).contains(&page.version) {
             return Ok(page.rows);
+        }
+        // A failed commit has dropped its rows, and has ended the activation already (Q2).
+        if let Some(Err(failure)) =
+            owner.staged_commits().map(unconstrained).and_then(FutureExt::now_or_never)
+        {
+            return Err(format!(
+                "table {name:?} cannot be read, because an earlier commit of this grain has failed or is in doubt \
+                 ({}); no caller was told that it succeeded. Call again: the grain restarts from what is stored",
+                crate::errors::reason(failure)
+            ));
         }
         let (stored, own) = (page.version.0, self.version.0);
         let why = format!("table {name:?} has version {stored} in its store, and {own} in this activation");
