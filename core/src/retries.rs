@@ -6,6 +6,7 @@ use std::{ops::Add, time::Duration};
 use crate::{
     ErrorKind, Method, PlatformError, Ran, RequestId, Service as _,
     marks::{Fingerprint, Marks},
+    sabotage,
     wait::Backoff,
 };
 
@@ -28,6 +29,7 @@ const PROBE: Duration = Duration::from_millis(100);
 /// Whether the method's author has said that a repeat is harmless. `&self` in Rust does not say so: such a method may
 /// publish, or call others. `NO_SIDE_EFFECTS` in a contract does.
 pub fn is_repeatable<M: Method>() -> bool {
+    sabotage!(Repeatable, return true);
     let is_declared = !M::INFO.shared || M::Service::DESCRIPTORS.is_some();
     (M::INFO.idempotent && is_declared) || Marks::of::<M::Service>(M::INFO.id).once.is_some()
 }

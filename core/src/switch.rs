@@ -236,11 +236,15 @@ pub enum Rule {
     PatchBase,
     /// A watcher gets only the parts that its user is shown.
     C7Parts,
+    /// A call is retried only if its method is marked as safe to repeat.
+    Repeatable,
+    /// A hook's shard stops being held before it is handed over.
+    HookHeld,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 115] = [
+    pub const ALL: [Rule; 117] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -356,6 +360,8 @@ impl Rule {
         Rule::S5,
         Rule::PatchBase,
         Rule::C7Parts,
+        Rule::Repeatable,
+        Rule::HookHeld,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

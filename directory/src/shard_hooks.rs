@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use millet_core::{BoxFuture, GrainType, Grant, SessionId};
+use millet_core::{BoxFuture, GrainType, Grant, SessionId, sabotage};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 
@@ -83,6 +83,7 @@ impl ShardHooks {
                 "a shard hook has not ended and may block its thread; handing over without it"
             );
         }
+        sabotage!(HookHeld, return);
         shard.give_up();
     }
 

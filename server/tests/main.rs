@@ -9,6 +9,7 @@ mod clients;
 mod cluster;
 mod commits;
 mod conformance;
+mod controls;
 mod counters;
 mod decoders;
 mod deploys;

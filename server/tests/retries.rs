@@ -1,15 +1,22 @@
 //! Retries between grains, their budget and their breaker. docs/requests.md quotes this file.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use millet::{
     all::*,
     testing::{Cluster, CrashAt, StoreFault, Writes, pass},
 };
+use millet_core::{GrainId, GrainType, Grant};
+use millet_directory::Residents as _;
 use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// How often `fail_slowly` has begun. Only one test calls it.
+static TRIES: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Grain)]
 struct Till {
@@ -51,6 +58,17 @@ impl Till {
         if fails { Err(lost()) } else { Ok(*self.coins) }
     }
 
+    async fn insist(&mut self, ctx: &Ctx<Self>, to: u64) -> bool {
+        ctx.get::<Till>(to).with_retries().fail_slowly().await.is_ok()
+    }
+
+    #[idempotent]
+    async fn fail_slowly(&self) -> Result<(), PlatformError> {
+        TRIES.fetch_add(1, Ordering::Relaxed);
+        pass(SECOND).await;
+        Err(lost())
+    }
+
     async fn unmarked(&self) -> Result<(), PlatformError> {
         Err(lost())
     }
@@ -84,6 +102,23 @@ async fn a_crash_delays_a_safe_call_and_repeats_no_other() {
         assert_eq!((answer, sent(&cluster) > 0), expected, "{case}");
         assert_eq!(payee.read(0, false).await, Ok(15), "{case}");
     }
+}
+
+/// The caller's session lives on, so only the check between two tries can stop them.
+#[tokio::test(start_paused = true)]
+async fn r12_no_retry_leaves_a_grain_that_has_lost_its_lease() {
+    let cluster = start(1).await;
+    let [caller, callee] = [1_u64, 2].map(|key| cluster.node(0).get::<Till>(key));
+    assert_eq!([caller.read(0, false).await, callee.read(0, false).await], [Ok(0), Ok(0)]);
+    let (answer, ()) = futures::join!(caller.insist(2), async {
+        pass(SECOND * 3 / 2).await;
+        assert_eq!(TRIES.load(Ordering::Relaxed), 2, "the first retry runs");
+        let grain = GrainId::new(GrainType::new("test.Till").expect("a name"), 1_u64);
+        cluster.node(0).runtime().outranked(&grain, Grant { generation: u32::MAX, index: 0 });
+    });
+    pass(5 * SECOND).await;
+    assert_eq!(TRIES.load(Ordering::Relaxed), 2, "a retry has left without a lease");
+    assert_eq!(answer.map_err(|e| e.ran()), Err(Ran::Unknown));
 }
 
 #[tokio::test(start_paused = true)]
