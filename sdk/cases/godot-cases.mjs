@@ -9,7 +9,7 @@ import { godot } from "./godot.mjs";
 import { Player } from "./player.mjs";
 
 /** What the cases make the engine log. It never frees the callers of a handler that never returns. */
-export const EXPECTED = /TLS handshake error|Expected 0 argument|no_such_field| at exit/;
+export const EXPECTED = /TLS handshake error|Expected 0 argument| at exit/;
 
 const OWN = "test.Till.own";
 const give = (by, to, texts, event = "gift") => by.call("Till.give", { to, event, texts, seconds: 3600 });
@@ -81,14 +81,6 @@ export const godotCases = {
     await until(() => me.errors.includes("bad_handler"));
     await me.do("close");
     await (await join("sloppy")).hears("prize");
-  },
-
-  async "handlers: a script error counts as a throw, also after an await"({ join, node }) {
-    const me = await join("careless", node, { hears: [] });
-    await me.do("listen_carelessly");
-    await give(me, "careless", ["prize", "claim"]);
-    await until(() => me.errors.length === 2);
-    deepEqual([me.heard(), me.errors], [["prize", "claim"], ["script_error", "script_error"]]);
   },
 
   async "sockets: wss works by a name, with a trusted certificate for that name"({ join, gateway }) {

@@ -115,10 +115,6 @@ func do_listen_wrongly() -> void:
 	_me.on("gift", func() -> void: pass)
 
 
-func do_listen_carelessly() -> void:
-	_me.on("gift", _hear_carelessly)
-
-
 func do_play() -> Array:
 	var player := TestApi.PlayerGrain.new(_me)
 	var till := TestApi.TillGrain.new(_me, -1)
@@ -170,11 +166,6 @@ func _hear(push: MilletPush) -> Variant:
 			_seen[body] = true
 			return await _first_time(body)
 	return null
-
-
-func _hear_carelessly(push: MilletPush) -> void:
-	await _hear(push)
-	tell.call("events", push.json.no_such_field)
 
 
 func _first_time(body: Variant) -> Variant:

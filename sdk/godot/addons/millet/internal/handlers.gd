@@ -4,17 +4,10 @@ extends RefCounted
 
 var _entries: Array[MilletHandler] = []
 var _loop: MilletLoop
-var _script_errors := MilletScriptErrors.new()
 
 
 func _init(loop: MilletLoop) -> void:
 	_loop = loop
-	OS.add_logger(_script_errors)
-
-
-func _notification(what: int) -> void:
-	if what == NOTIFICATION_PREDELETE:
-		OS.remove_logger(_script_errors)
 
 
 func add(name: String, handler: Callable, stream: Variant, reader: MilletReader) -> MilletListener:
@@ -54,10 +47,7 @@ func run(event: MilletEvent) -> bool:
 func _supervise(handler: Callable, event: MilletEvent, push: MilletPush) -> void:
 	event.running.append(handler)
 	var returned := []
-	var function := handler.get_method()
-	var earlier := _script_errors.count
 	await _call(handler, push, returned)
-	var script_error := _script_errors.find(function, earlier)
 	event.running.erase(handler)
 	var failure: MilletError = null
 	if returned.is_empty():
@@ -67,8 +57,6 @@ func _supervise(handler: Callable, event: MilletEvent, push: MilletPush) -> void
 		failure = returned[0].error
 	elif returned[0] is MilletError:
 		failure = returned[0]
-	if script_error and not failure:
-		failure = MilletError.new("script_error", "a handler of %s has failed at %s" % [event.name, script_error])
 	if failure:
 		event.failures.append(failure)
 		if failure.name != "retry_later" or event.id.is_empty():
