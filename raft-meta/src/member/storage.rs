@@ -20,8 +20,10 @@ use crate::{
     state::StateGroup,
 };
 
-/// Memory the state engine may use for its cache.
-const ENGINE_CACHE_BYTES: usize = 160 * 1024 * 1024;
+/// Memory that sled may use for its cache.
+const SLED_CACHE_BYTES: usize = 160 * 1024 * 1024;
+/// The same for redb. With 160 MiB, a member that sent a copy of a large store took over 500 MB.
+const REDB_CACHE_BYTES: usize = 128 * 1024 * 1024;
 /// The engine's cache, the log's cache and the log's write queue each get at most the memory limit divided by this.
 const CACHE_PART: u64 = 16;
 /// State changes buffered in front of the engine. A close flushes them in less than a second.
@@ -86,7 +88,8 @@ fn open_state(options: &MemberOptions) -> io::Result<(SnapshotFiles, StateGroup)
         repair_snapshot(disk, &options.dir, &files, damage)?;
     }
     let memory = options.threads.memory();
-    let cache_bytes = limits::share(ENGINE_CACHE_BYTES, memory, CACHE_PART);
+    let most_bytes = if kind == EngineKind::Sled { SLED_CACHE_BYTES } else { REDB_CACHE_BYTES };
+    let cache_bytes = limits::share(most_bytes, memory, CACHE_PART);
     let engine = engine::open(kind, Arc::clone(disk), &dir, cache_bytes as u64)?;
     if let Some(damage) = damage {
         write_from(&engine, &files, damage)?;

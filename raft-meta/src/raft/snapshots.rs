@@ -149,7 +149,9 @@ impl Snapshots {
         }
         let is_lent = self.is_lent();
         let waits = is_lent || uses_checkpoints && self.is_awaited.load(Relaxed);
-        !waits || !has_room(self.bytes(), self.files.free_bytes()) || log.is_full(self.bytes(), is_lent)
+        // A cut would make the receiver need another copy, again and again. A checkpoint needs no room for a file.
+        let file_bytes = if is_lent && uses_checkpoints { 0 } else { self.bytes() };
+        !waits || !has_room(file_bytes, self.files.free_bytes()) || log.is_full(self.bytes(), is_lent)
     }
 
     /// Whether a snapshot is on its way, or its receiver is catching up.

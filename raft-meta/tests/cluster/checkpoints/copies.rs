@@ -11,7 +11,7 @@ use millet_raft_meta::{
     EngineKind,
     backup::{force_new_cluster, restore},
 };
-use millet_testkit::until_ok;
+use millet_testkit::{until_async, until_ok};
 
 use super::{
     has_file, logged, on_real_disks, purged_cluster,
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::cluster::{
     backups::{backup, new_member, now_ms},
-    rig::{Cluster, LIMIT, player},
+    rig::{Cluster, LIMIT, Settings, player},
     state_store::token,
 };
 
@@ -44,6 +44,27 @@ async fn s3_a_member_joins_from_a_stream_of_several_chunks_while_saves_go_on() {
     tokio::join!(join, saves.add_until("it has joined", || has_joined.get()));
     saves.check(&cluster).await;
     assert!(logged(&cluster, new).purged > 0 && !(0..3).any(|n| has_file(&cluster, n)));
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn s3_one_slow_copy_is_enough_on_a_disk_without_room_for_snapshot_files() {
+    let settings = Settings { state_quota_bytes: u64::MAX, ..simulated() };
+    let (mut cluster, mut saves) = purged_cluster(settings, 0).await;
+    (0..3).for_each(|n| *cluster.disk(n).free_bytes.lock() = Some((128 << 20) + 1));
+    let (new, (hold, gate)) = (cluster.fresh().await, std::sync::mpsc::channel());
+    let disk = cluster.disk(new);
+    *disk.install_gate.lock() = Some(gate);
+    let save = async {
+        until_async("the copy arrives", async || disk.install_gate.lock().is_none(), LIMIT).await;
+        let count = |n: usize| cluster.member(n).sizes()[1].snapshots;
+        let before = [0, 1, 2].map(count);
+        saves.add_until("followers cut their logs", || (0..3).any(|n| count(n) >= before[n] + 3)).await;
+        drop(hold);
+    };
+    assert!(tokio::join!(cluster.add(0, new), save).0.unwrap().done);
+    saves.check(&cluster).await;
+    assert!(disk.sim.paths().iter().any(|path| path.ends_with("rows-2.redb")), "it has needed another copy");
     cluster.end().await;
 }
 

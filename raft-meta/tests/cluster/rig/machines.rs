@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, mpsc},
 };
 
 use millet_core::{
@@ -42,7 +42,7 @@ impl Cluster {
         let old = self.disk(n).sim;
         old.power_off_after(0);
         self.kill(n).await;
-        let disk = TimedDisk { sim: old.fork(), plan: Arc::default() };
+        let disk = TimedDisk { sim: old.fork(), ..TimedDisk::default() };
         disk.sim.power_cut(cut);
         self.settings.machines.as_ref().unwrap().disks.lock().insert(self.dirs[n].path().to_owned(), disk);
     }
@@ -62,6 +62,10 @@ pub enum Work {
 pub struct TimedDisk {
     pub sim: SimDisk,
     plan: Arc<Mutex<Option<(Work, u64)>>>,
+    /// What it reports as free.
+    pub free_bytes: Arc<Mutex<Option<u64>>>,
+    /// The first install takes this, and waits until its sender is dropped.
+    pub install_gate: Arc<Mutex<Option<mpsc::Receiver<()>>>>,
 }
 
 impl TimedDisk {
@@ -91,6 +95,8 @@ impl Disk for TimedDisk {
     }
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn DiskFile>> {
         self.note(Work::Install, path);
+        let gate = self.install_gate.lock().take_if(|_| path.ends_with("rows-2.redb"));
+        gate.into_iter().flatten().for_each(drop);
         Ok(Box::new(File { file: self.sim.create(path, bytes)?, disk: self.clone(), path: path.to_owned() }))
     }
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -116,6 +122,9 @@ impl Disk for TimedDisk {
     }
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         self.sim.lock(path)
+    }
+    fn free_bytes(&self, _: &Path) -> Option<u64> {
+        *self.free_bytes.lock()
     }
 }
 
