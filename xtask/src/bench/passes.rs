@@ -12,8 +12,8 @@ use anyhow::{Context, Result, bail};
 
 use super::{Options, figures::Samples, machine::bounded, rows::Row};
 
-/// A run that takes longer has hung. The longest ones load ten million rows.
-const LIMIT: Duration = Duration::from_secs(2_400);
+/// A run that takes longer has hung. The longest one stores two million players.
+const LIMIT: Duration = Duration::from_secs(5_400);
 /// The small form is done in a moment, but its machine may be busy.
 const SMOKE_LIMIT: Duration = Duration::from_secs(300);
 

@@ -33,6 +33,15 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Adds the calls of a later load.
+    pub fn merge(&mut self, later: Self) {
+        self.done += later.done;
+        self.failed += later.failed;
+        self.slowest = self.slowest.max(later.slowest);
+        self.latencies.extend(later.latencies);
+        self.error = later.error.or(self.error.take());
+    }
+
     /// The 99th percentile of all calls, failed ones included. Every load makes at least one call.
     pub fn p99_ms(&mut self) -> f64 {
         let rank = (self.latencies.len() - 1) * 99 / 100;

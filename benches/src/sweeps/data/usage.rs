@@ -66,6 +66,12 @@ fn written_bytes(pid: u32) -> Result<u64> {
     Ok(figure(pid, "io", "wchar:")?.saturating_sub(sent))
 }
 
+/// The CPU time of these processes, without that of their running children.
+pub fn cpu_us(pids: &[u32]) -> Result<f64> {
+    let ticks: Option<u64> = pids.iter().map(|pid| Some(Stat::read(*pid)?.ticks)).sum();
+    Ok(ticks.context("a process has ended")? as f64 * TICK_US)
+}
+
 /// The highest resident memory that any of these processes has had.
 pub fn peak_bytes(pids: &[u32]) -> Result<u64> {
     pids.iter().try_fold(0, |peak: u64, pid| Ok(peak.max(figure(*pid, "status", "VmHWM:")? * 1024)))
