@@ -125,6 +125,14 @@ impl Machine {
 
     async fn builder(&self) -> Builder {
         let covered = self.log_size.lock().reset();
+        if self.snapshots.is_lent() {
+            tracing::warn!(
+                log_bytes = covered.bytes,
+                free_bytes = self.snapshots.files.free_bytes(),
+                "the log cannot wait any longer for a member that takes a copy, which may need another: \
+                 free this member's disk, or write less meanwhile (docs/operate/members.md)"
+            );
+        }
         let machine = Arc::clone(&self.machine);
         let uses_checkpoints = self.snapshots.uses_checkpoints();
         let begin = move || match uses_checkpoints {
