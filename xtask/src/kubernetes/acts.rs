@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::{
+    backups,
     load::{self, Report},
     machine::Machine,
     pages::Reader,
@@ -12,7 +13,7 @@ use super::{
 use crate::{control_plane::Cluster, skew};
 
 /// Pods are ready by then, whatever has happened to them.
-const READY: Duration = Duration::from_secs(300);
+pub const READY: Duration = Duration::from_secs(300);
 const UPGRADE: &str = "docs/operate/rolling-upgrade.md";
 const CERTIFICATES: &str = "docs/operate/certificates.md";
 const SCALING: &str = "docs/operate/scaling.md";
@@ -31,7 +32,7 @@ pub struct Stage<'a> {
 pub type Act = (&'static str, bool, fn(&mut Stage<'_>) -> Result<String>);
 
 /// In this order: an act begins with what the one before has left.
-pub const ACTS: [Act; 12] = [
+pub const ACTS: [Act; 13] = [
     // Instead of all others.
     ("published", false, published),
     ("install", true, install),
@@ -43,7 +44,8 @@ pub const ACTS: [Act; 12] = [
     ("certificate", false, certificate),
     ("machine", false, dead_machine),
     ("disk", false, lost_disk),
-    ("move", false, moved),
+    ("backups", false, backups::scheduled),
+    ("move", false, backups::moved),
     ("build-check", false, build_check),
 ];
 
@@ -93,7 +95,8 @@ impl Stage<'_> {
         self.cluster.kubectl(&["rollout", "status", "statefulset/game-millet", &limit]).map(drop)
     }
 
-    fn is_well(&self) -> Result<()> {
+    /// Fails unless `milletctl check` passes.
+    pub fn is_well(&self) -> Result<()> {
         self.reader.runs("milletctl check cluster --wait 60; milletctl check meta").map(drop)
     }
 
@@ -257,19 +260,6 @@ fn lost_disk(stage: &mut Stage<'_>) -> Result<String> {
     stage.all_ready()?;
     stage.is_well()?;
     Ok("a member without its disk is replaced".into())
-}
-
-/// Into the same place, as docs/operate/restore.md has it.
-fn moved(stage: &mut Stage<'_>) -> Result<String> {
-    let (page, reader) = ("docs/operate/moving.md", &stage.reader);
-    reader.runs(r#"milletctl grain call realm.Player/999999999 Deed '{"deed":"4711","gold":1}'"#)?;
-    reader.follows(page, "", 0, &[])?;
-    reader.runs("helm uninstall game; kubectl delete pvc -l app.kubernetes.io/instance=game")?;
-    (1..=3).try_for_each(|block| reader.follows(page, "", block, &[]).map(drop))?;
-    stage.is_well()?;
-    let deeds = reader.runs("milletctl grain call realm.Player/999999999 Ledger")?;
-    ensure!(deeds.contains("4711"), "a deed from before the backup is lost: {deeds}");
-    Ok("a new release on new volumes has the states of the backup".into())
 }
 
 /// The chart's hook passes a build with more types, and stops one that has lost them (docs/changing.md).

@@ -1,8 +1,9 @@
 //! `cargo xtask kubernetes`: the chart on a real Kubernetes. A control plane (`crate::control_plane`) and machines
-//! (`machine`) run apart from this one (`crate::apart`); `acts` does what users do, by commands out of the project's pages
+//! (`machine`) run apart from this one (`crate::apart`); `acts` and `backups` do what users do, by commands out of the project's pages
 //! (`pages`) and under load (`load`).
 
 mod acts;
+mod backups;
 mod load;
 mod machine;
 mod pages;
