@@ -72,6 +72,10 @@ impl RedbEngine {
             }
             tables => tables?,
         };
+        if tables.blocks.is_current() {
+            // A rollback may have made them again, and they would keep erased data.
+            folder.remove_old_files().map_err(named)?;
+        }
         let (tables, kept) = (RwLock::new(Arc::new(tables)), Mutex::new(kept));
         let next_number = number.wrapping_add(1).into();
         Ok(Self(Arc::new(Shared { folder, cache_bytes, next_number, tables, kept })))

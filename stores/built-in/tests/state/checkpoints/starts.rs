@@ -30,6 +30,15 @@ fn a_folder_keeps_the_engine_that_it_has() {
     }
 }
 
+#[test]
+fn a_start_removes_the_engine_that_a_rollback_has_left() {
+    let (disk, old) = (SimDisk::new(), Path::new(DIR).join("state.redb"));
+    apply(&*open(&disk).unwrap(), 1).unwrap();
+    disk.create(&old, 0).unwrap();
+    assert!(open(&disk).unwrap().mark().unwrap().is_some());
+    assert!(!disk.paths().contains(&old));
+}
+
 /// With its debug assertions redb reads every page at a start, so the `dev` profile turns them off.
 #[test]
 fn a_start_after_a_kill_reads_about_as_much_at_ten_times_the_size() {
