@@ -129,7 +129,7 @@ pub async fn run(command: Meta) -> anyhow::Result<()> {
 async fn patiently(
     world: &World,
     recover: impl Fn() -> Result<Recovered, MemberError>,
-) -> Result<Recovered, MemberError> {
+) -> anyhow::Result<Recovered> {
     let start = world.clock.boottime();
     loop {
         match recover() {
@@ -138,7 +138,8 @@ async fn patiently(
             {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
-            recovered => return recovered,
+            // As text, which has the cause already.
+            recovered => return recovered.map_err(anyhow::Error::msg),
         }
     }
 }

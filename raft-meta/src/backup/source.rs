@@ -23,7 +23,7 @@ use crate::{
     identity::Identity,
     log::{LogStore as _, Wal, WalOptions},
     machine::Machine,
-    member::{META, STATE},
+    member::{META, STATE, state_label},
     meta_group::MetaGroup,
     raft::{SnapshotFile, SnapshotFiles, replay},
     state::{StateGroup, StateSurvey, survey},
@@ -161,6 +161,9 @@ impl Directory {
         identity: &Identity,
         scratch: &Path,
     ) -> io::Result<Self> {
+        if let Some(membership) = &identity.membership {
+            state_label::check(&**disk, &old.join("state"), &membership.cluster)?;
+        }
         let wal = Wal::open(Arc::clone(disk), &**threads, &old.join("log"), WalOptions::new(incarnation));
         let wal = wal.map_err(io::Error::other)?;
         let snapshots = |group| SnapshotFiles::open(Arc::clone(disk), old.join("snapshots"), group);

@@ -24,6 +24,7 @@ mod running;
 mod shared;
 mod snapshot_repair;
 mod start;
+pub(crate) mod state_label;
 mod steps;
 mod storage;
 mod verify_peer;

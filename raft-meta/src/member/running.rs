@@ -112,7 +112,7 @@ impl Running {
         let machine = meta.machine();
         let (leaves, left) = watch::channel(false);
         let leaves = Arc::new(leaves);
-        let (storage, state) = Storage::open(options, identity.level).await?;
+        let (storage, state) = Storage::open(options, membership.cluster.clone(), identity.level).await?;
         let reader = state.reader();
         let peers = BTreeMap::from_iter(starts.others.iter().map(|(id, met)| (*id, met.name.clone())));
         let group = |group, snapshots, on_disk| GroupOptions {

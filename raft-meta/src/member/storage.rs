@@ -10,6 +10,7 @@ use super::{
     MemberOptions, drive,
     groups::{META, STATE},
     snapshot_repair::{repair_snapshot, write_from},
+    state_label,
 };
 use crate::{
     engine::{self, Engine, EngineKind},
@@ -41,12 +42,16 @@ pub(super) struct Storage {
 
 impl Storage {
     /// Verifies the snapshots, and opens the `state` group's machine. `level` is the directory's feature level.
-    pub(super) async fn open(options: &MemberOptions, level: u32) -> io::Result<(Self, StateGroup)> {
+    pub(super) async fn open(
+        options: &MemberOptions,
+        cluster: String,
+        level: u32,
+    ) -> io::Result<(Self, StateGroup)> {
         // Snapshots first: opening sled breaks its seal, and it may hold the only other copy.
         let meta_files = SnapshotFiles::open(Arc::clone(&options.disk), options.dir.join("snapshots"), META)?;
         let (readers, own) = (Executor::thread(&*options.threads, "state-read")?, options.clone());
         // On the reader thread, because opening reads a whole snapshot file and a whole sled.
-        let (state_files, state) = readers.run(move || open_state(&own)).await??;
+        let (state_files, state) = readers.run(move || open_state(&own, &cluster)).await??;
         let meta_snapshots = Snapshots::new(meta_files, None, Arc::clone(&options.threads));
         let state_snapshots = Snapshots::new(state_files, state.checkpointer(), Arc::clone(&options.threads));
         if level >= CHECKPOINT_LEVEL {
@@ -76,8 +81,9 @@ impl Storage {
 }
 
 /// Opens the engine that the directory has, and repairs a damaged snapshot from it.
-fn open_state(options: &MemberOptions) -> io::Result<(SnapshotFiles, StateGroup)> {
+fn open_state(options: &MemberOptions, cluster: &str) -> io::Result<(SnapshotFiles, StateGroup)> {
     let (disk, dir) = (&options.disk, options.dir.join("state"));
+    let has_label = state_label::check(&**disk, &dir, cluster)?;
     let kind = options.engine.or_found(&**disk, &dir)?;
     if kind != options.engine {
         tracing::warn!(engine = ?kind, "this data directory keeps its engine: node.state_engine is for new ones (docs/operate/engines.md)");
@@ -86,6 +92,9 @@ fn open_state(options: &MemberOptions) -> io::Result<(SnapshotFiles, StateGroup)
         SnapshotFiles::open_damaged(Arc::clone(disk), options.dir.join("snapshots"), STATE)?;
     if let Some(damage) = damage.take_if(|_| kind == EngineKind::Sled) {
         repair_snapshot(disk, &options.dir, &files, damage)?;
+    }
+    if !has_label {
+        state_label::write(&**disk, &dir, cluster)?;
     }
     let memory = options.threads.memory();
     let most_bytes = if kind == EngineKind::Sled { SLED_CACHE_BYTES } else { REDB_CACHE_BYTES };

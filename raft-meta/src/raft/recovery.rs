@@ -79,10 +79,11 @@ impl Recovery<'_> {
                     Err(status) => refusals.insert(id, format!("member {id}: {}", status.message())),
                 };
             }
+            tracing::warn!(tries_left = ROUNDS - 1 - round, why = ?refusals.values(), "no member has given a copy yet");
             tokio::time::sleep(PAUSE).await;
         }
         Err(io::Error::other(format!(
-            "the state up to entry {index} is lost here, and no other member gave a copy ({}); start the others and then this one, or restore a backup",
+            "the state up to entry {index} is lost here, and no other member gave a copy ({}); start the others and then this one, move the folder `state` back if you have it, or restore a backup",
             Vec::from_iter(refusals.into_values()).join("; ")
         )))
     }
@@ -95,7 +96,7 @@ impl Recovery<'_> {
     ) -> Result<(Applied, SnapshotData), Status> {
         let mut client = RaftClient::new(self.dial.channel(addr)).max_decoding_message_size(MESSAGE_BYTES);
         let copy = client.fetch(self.origin.message(id, codec::put(&wish)?));
-        let silent = |_| Status::unavailable("it does not answer");
+        let silent = |_| Status::unavailable("it does not answer, or is starting too");
         let copy = tokio::time::timeout(ANSWER_TIME, copy).await.map_err(silent)??;
         chunks::receive(self.snapshots, true, copy.into_inner()).await
     }

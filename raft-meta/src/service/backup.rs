@@ -58,7 +58,7 @@ pub(super) async fn backup(
         let _one = permit;
         if let Err(e) = write(&header, [(STATE, state), (META, meta)], &to) {
             // An error means that the receiver has gone.
-            let _ = to.blocking_send(Err(Status::aborted(format!("the backup is not whole: {e}"))));
+            let _ = to.blocking_send(Err(Status::internal(format!("the backup is not whole: {e}"))));
         }
     };
     threads.spawn("backup", Box::new(work)).map_err(failed)?;

@@ -1,11 +1,11 @@
 //! A damaged engine is replaced from another member (S2), or from a lone member's snapshot file (S4).
 
 use millet_core::world::Disk as _;
-use millet_raft_meta::Member;
+use millet_raft_meta::{Member, engine::EngineKind};
 use millet_testkit::{Cut, until_async, until_ok};
 
 use super::{
-    EVERY, has_file, logged, purged_cluster,
+    EVERY, has_file, logged, on_real_disks, purged_cluster,
     saves::{LARGE_BYTES, Saves, until_alike},
     simulated,
 };
@@ -88,6 +88,35 @@ async fn s2_without_a_peer_a_damaged_member_refuses_to_start_and_keeps_its_files
     cluster.start(2).await;
     saves.check(&cluster).await;
     cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_engine_of_another_cluster_is_refused() {
+    for engine in [EngineKind::Sled, EngineKind::Redb] {
+        let start = || Cluster::of(1, Settings { engine, ..on_real_disks() });
+        let (mut cluster, mut other) = (start().await, start().await);
+        let mut saves = Saves::begin(&cluster, 0).await;
+        saves.add(3).await;
+        cluster.stop(0).await;
+        other.stop(0).await;
+        let [own, foreign] = [&cluster, &other].map(|of| of.dirs[0].path().join("state"));
+        let swap = || {
+            let away = foreign.with_extension("away");
+            for (from, to) in [(&own, &away), (&foreign, &own), (&away, &foreign)] {
+                std::fs::rename(from, to).unwrap();
+            }
+        };
+        swap();
+        // The stopped member may still hold its lock.
+        let is_refused = async || {
+            start_unreachable(&cluster, 0).await.map(drop).unwrap_err().contains("from another cluster")
+        };
+        until_async("it is refused", is_refused, LIMIT).await;
+        swap();
+        cluster.start(0).await;
+        saves.check(&cluster).await;
+        cluster.end().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
