@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 
 use super::{
-    acts::{READY, Stage},
     pages::Reader,
+    stage::{READY, Stage},
 };
 
 const MOVING: &str = "docs/operate/moving.md";

@@ -7,6 +7,7 @@ mod backups;
 mod load;
 mod machine;
 mod pages;
+mod stage;
 
 use std::{path::Path, time::Instant};
 
@@ -18,9 +19,10 @@ use crate::{
     control_plane::{self, Cluster},
     image, skew,
 };
-use acts::{ACTS, Stage};
+use acts::ACTS;
 use machine::Machine;
 use pages::Reader;
+use stage::Stage;
 
 /// How it is called.
 pub const USAGE: &str = "       cargo xtask kubernetes [--quick | --only ACT | --shell | --published]
