@@ -1,6 +1,7 @@
 //! `milletctl meta`: the members of the metadata store, through the admin listener of any of them.
 
 use std::{
+    collections::BTreeSet,
     fmt::Write as _,
     num::NonZeroUsize,
     path::PathBuf,
@@ -170,6 +171,12 @@ const HASHES: &[Column<StateHash>] = &[
     col("HASH", |h| if h.answers { format!("{:016x}", h.hash) } else { String::new() }),
 ];
 
+/// Whether any two members have answered at the same revision.
+fn share_a_revision(hashes: &[StateHash]) -> bool {
+    let mut seen = BTreeSet::new();
+    hashes.iter().any(|hash| hash.answers && !seen.insert(hash.revision))
+}
+
 /// Runs a command.
 pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let cluster = String::new();
@@ -185,7 +192,10 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let found = session.read(hashes.get_state_hashes(GetStateHashesRequest {})).await?;
             let answer = Answer::list(&found, &found.members, HASHES, |h| h.member.to_string());
             Ok(match found.agree {
-                true => answer.note("members at one revision agree"),
+                true if share_a_revision(&found.members) => answer.note("members at one revision agree"),
+                true => answer.note(
+                    "these hashes cannot be compared: run it again until two members answer at one revision",
+                ),
                 false => answer
                     .note("members at one revision differ: keep their data directories, and replace the odd one")
                     .exit(Exit::Failed),
