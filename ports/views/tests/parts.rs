@@ -1,11 +1,11 @@
 //! Views with parts: each watcher's value is right, also through faults and deploys, and the work is shared.
 
-use millet::{NodeBuilder, testing::*};
+use millet::{NodeBuilder, core::limits::RETRY_ENTRY, testing::*};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
 use crate::{
     hero::{Hero, enter, soon, stays},
-    table::{Cards, CardsService, Earlier, Game},
+    table::{Cards, CardsRef, CardsService, Earlier, Game},
 };
 
 fn build(node: NodeBuilder) -> NodeBuilder {
@@ -156,4 +156,10 @@ async fn an_answer_that_is_stored_for_all_callers_has_no_hidden_part() {
         assert_eq!(player.call("game.Cards/7.deal", json!({ "round": 3 })).await, Ok(game.seen_by(9)));
         assert_eq!(player.call("game.Cards/7.play", json!({})).await, Ok(game.seen_by(user)));
     }
+
+    // Beside a node of 0.1.1, calls are marked like this, and a turn keeps the id of its call.
+    let marked = (*cluster.get::<CardsService>(8)).clone().with_context(RETRY_ENTRY, "p");
+    let cards = CardsRef::from(marked.with_context("millet.user", "1"));
+    assert_eq!(json!(cards.deal(3).await.unwrap().into_map()), game.seen_by(9));
+    assert_eq!(json!(cards.play().await.unwrap().into_map()), game.seen_by(1));
 }

@@ -66,6 +66,8 @@ pub(crate) enum Note {
     SendFailed = 2,
     /// Its method has returned an error.
     Failed = 4,
+    /// Its method is `#[once(argument)]`.
+    NamedByArgument = 8,
 }
 
 /// Identifies one external effect of one request. It is the same on every retry, so receivers can detect duplicates
@@ -118,7 +120,7 @@ impl<G: Grain> Ctx<G> {
         self.running().inspect(|running| running.note_effect());
     }
 
-    pub(super) fn note(&self, note: Note) {
+    pub(crate) fn note(&self, note: Note) {
         self.notes.fetch_or(note as u8, Ordering::Relaxed);
     }
 
@@ -230,6 +232,13 @@ impl<G: Grain> Ctx<G> {
     #[doc(hidden)]
     pub fn call_id(&self) -> RequestId {
         self.header.request
+    }
+
+    /// Whether an argument names the request, so that other callers can get this turn's stored answer. The ids do not
+    /// tell that: they are equal while a node of 0.1.1 runs.
+    #[doc(hidden)]
+    pub fn is_named_by_argument(&self) -> bool {
+        self.has(Note::NamedByArgument)
     }
 
     /// The grain whose turn waits for this call. `None` for other callers, and for tells, sends and detached references.

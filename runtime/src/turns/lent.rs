@@ -6,7 +6,10 @@ use crate::hooks::{End, Turn, run::HookedTurn};
 use futures::TryFutureExt as _;
 use millet_commit::fields::{Owner as _, field::Visitor};
 use millet_commit::{Cause, Finished, Lent, Try};
-use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
+use millet_core::{
+    BoxFuture, Envelope, ErrorKind, Outcome, PlatformError,
+    marks::{Marks, OnceMark},
+};
 use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
@@ -99,6 +102,9 @@ impl<G: Grain> LentGrain<'_, G> {
         let name = act.host.method(method).map_or("", |info| info.name);
         let around = Around::of(act, &mut header, name, running);
         let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
+        if Marks::of::<G::Service>(method).once == Some(OnceMark::ByArgument) {
+            ctx.note(Note::NamedByArgument);
+        }
         let report = |fields| act.host.deps.commits.drops().note_skipped(act.host.ty.as_str(), name, fields);
         let outcome =
             match caught_now(|| skipped::during(|| G::Service::decode(method, args, reply.into()), report)) {

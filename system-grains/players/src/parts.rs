@@ -43,8 +43,7 @@ impl<T> Parts<T> {
         let call = ctx.call_id();
         let drafts = ctx.resource::<Drafts>().ok().filter(|drafts| drafts.awaits(call, &ctx.grain()));
         let watched = drafts.map(|drafts| Box::new(Watched { drafts, call, draft: Draft::default() }));
-        let is_named_by_argument = ctx.request_id() != call;
-        let user = ctx.client().user().filter(|_| !is_named_by_argument).map(str::to_owned);
+        let user = ctx.client().user().filter(|_| !ctx.is_named_by_argument()).map(str::to_owned);
         Self { own: BTreeMap::new(), user, watched }
     }
 
