@@ -17,6 +17,9 @@ pub enum NodeCall {
         ty: GrainType,
         /// The labels that the node must have.
         selector: String,
+        /// Whether the caller can send a call to one worker of a pool. A node of 0.1.1 cannot.
+        #[serde(default)]
+        names_workers: bool,
     },
     /// Keeps the image of a grain whose lease is about to move to it.
     Image {

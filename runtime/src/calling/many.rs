@@ -126,7 +126,7 @@ impl<S: Hosted> Many<S> {
             return Err(ErrorKind::Unavailable { what: format!("no node hosts {ty}") }.into());
         }
         let ask = |(node, session)| {
-            let call = NodeCall::Keys { ty: ty.clone(), selector: selector.to_owned() };
+            let call = NodeCall::Keys { ty: ty.clone(), selector: selector.to_owned(), names_workers: true };
             let answer = deps.owners.ask_node(session, call, self.left(listed_by));
             async move { (node, answer.await) }
         };

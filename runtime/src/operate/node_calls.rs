@@ -42,7 +42,7 @@ impl Runtime {
         let answer = match NodeCall::of(envelope)? {
             NodeCall::Labels => NodeCall::encode(&self.deps.site.labels),
             NodeCall::Room => NodeCall::encode(&self.room()),
-            NodeCall::Keys { ty, selector } => self.keys(&ty, &selector)?,
+            NodeCall::Keys { ty, selector, names_workers } => self.keys(&ty, &selector, names_workers)?,
             NodeCall::Image { grain, image } => self.keep_image(grain, image).map(|()| Bytes::new())?,
             NodeCall::Wake(grain) => {
                 self.leasing(&grain)?.wake_unless_failing(&grain.key);
@@ -73,11 +73,16 @@ impl Runtime {
         if self.deps.owners.takes_grains() { free } else { 0 }
     }
 
-    fn keys(&self, ty: &GrainType, selector: &str) -> Result<Bytes, ErrorKind> {
+    fn keys(&self, ty: &GrainType, selector: &str, names_workers: bool) -> Result<Bytes, ErrorKind> {
         let host = self.hosts.by_name.get(ty).ok_or_else(|| self.unknown(ty))?;
         let is_meant = labels::matches(&self.deps.site.labels, selector)
             .map_err(|why| ErrorKind::BadArgument { why })?;
         let keys = match host.options().placement {
+            Placement::Pool(_) if !names_workers => {
+                let why =
+                    format!("{ty} is a pool: upgrade Millet on the calling node to call all its workers");
+                return Err(ErrorKind::BadArgument { why });
+            }
             _ if !is_meant => Vec::new(),
             Placement::Pool(workers) => {
                 (0..workers).map(|number| pool::worker_key(self.deps.owners.node(), number)).collect()

@@ -6,12 +6,13 @@ use millet::{
     prelude::*,
     testing::Cluster,
 };
+use millet_directory::{NodeCall, Owners as _};
 use tokio::time::Instant;
 
 use crate::places::{
     SECOND, cluster,
     grains::{local, per_node, pool},
-    said,
+    said, session,
 };
 
 async fn three() -> Cluster {
@@ -100,4 +101,14 @@ async fn a_call_to_all_workers_runs_once_in_each_and_none_stands_in_for_another(
     let (_, worker) = kept.expect("listed").each.remove(0);
     assert!(cluster.leave(2).await.closed);
     assert!(said(worker.at(0).await).contains("has left"));
+}
+
+/// Its calls would go to any worker, so some would run twice and others not at all.
+#[tokio::test(start_paused = true)]
+async fn a_node_of_0_1_1_gets_no_list_of_workers() {
+    let cluster = three().await;
+    let sent = NodeCall::encode(&serde_json::json!({ "Keys": { "ty": "test.Pool", "selector": "" } }));
+    let call = NodeCall::decode(&sent).expect("it is read");
+    let listed = cluster.node(0).directory().ask_node(session(cluster.node(1)), call, SECOND).await;
+    assert!(said(listed).contains("upgrade Millet on the calling node"));
 }
