@@ -1,5 +1,6 @@
 //! Export, import, list, erasure and expiry against stores in memory.
 
+mod find;
 mod replace;
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Searches the histories of all grains of a type, in steps of bounded size.
+//! Searches the histories of all grains of a type, in steps of bounded size and time.
 
-use std::ops::Bound;
+use std::{ops::Bound, time::Duration};
 
 use futures::future::try_join_all;
 use millet_core::{GrainId, Key, limits, store::Scan};
@@ -18,9 +18,16 @@ const GRAINS: usize = 256;
 const AT_ONCE: usize = 32;
 /// A step begins no further grains after so many entries.
 const ENTRIES: usize = 50_000;
+/// Or after so long. A search is needed in an incident, when the store may be slow.
+const STEP_TIME: Duration = Duration::from_secs(1);
 
-/// The next grains of the type of `any` that have changes which fit the filter.
-pub(crate) async fn find(any: History<'_>, filter: &Filter, token: &str) -> Result<Found, DataError> {
+/// The next grains of the type of `any` that have changes which fit the filter. `elapsed` is this step's time so far.
+pub(crate) async fn find(
+    any: History<'_>,
+    filter: &Filter,
+    token: &str,
+    elapsed: impl Fn() -> Duration,
+) -> Result<Found, DataError> {
     let mut states = any.store.slots(&any.grain.ty).await?;
     states.retain(|name| !name.starts_with("millet."));
     any.check_filter(filter, &states)?;
@@ -28,6 +35,10 @@ pub(crate) async fn find(any: History<'_>, filter: &Filter, token: &str) -> Resu
     let page = any.store.scan(Scan { from, limit: GRAINS, ..Scan::all(&any.grain.ty, SLOT) }).await?;
     let (mut all, mut entry_count) = (Found::default(), 0);
     for tables in page.items.chunks(AT_ONCE) {
+        let has_begun = !all.token.is_empty();
+        if has_begun && (entry_count >= ENTRIES || elapsed() >= STEP_TIME) {
+            return Ok(all);
+        }
         let searches = Vec::from_iter(tables.iter().map(|table| search(any, &table.key, filter)));
         for (found, count) in try_join_all(searches).await? {
             all.grains.extend(found.grains);
@@ -37,9 +48,6 @@ pub(crate) async fn find(any: History<'_>, filter: &Filter, token: &str) -> Resu
             entry_count += count;
         }
         all.token = token::encode(&tables[tables.len() - 1].key);
-        if entry_count >= ENTRIES {
-            return Ok(all);
-        }
     }
     Ok(if page.has_more { all } else { Found { token: String::new(), ..all } })
 }

@@ -61,7 +61,9 @@ impl Host<'_> {
     }
 
     async fn find(&self, filter: &Filter, token: &str) -> Result<Found, DataError> {
-        find(self.history()?, filter, token).await
+        let clock = self.grain.node.clock();
+        let began = clock.boottime();
+        find(self.history()?, filter, token, || clock.boottime().since(began)).await
     }
 
     async fn show(&self, at: Point, only: Option<String>, token: &str) -> Result<PastValues, DataError> {
