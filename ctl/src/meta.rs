@@ -193,6 +193,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let answer = Answer::list(&found, &found.members, HASHES, |h| h.member.to_string());
             Ok(match found.agree {
                 true if share_a_revision(&found.members) => answer.note("members at one revision agree"),
+                true if found.members.len() == 1 => answer.note("there is no other member to compare with"),
                 true => answer.note(
                     "these hashes cannot be compared: run it again until two members answer at one revision",
                 ),

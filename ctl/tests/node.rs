@@ -73,7 +73,7 @@ async fn a_node_tells_how_it_is_and_is_not_drained_where_it_is_the_last() {
     assert_eq!(checked["strangers"], serde_json::json!([]), "{checked}");
     assert_eq!(json(&["meta", "hash"]).await["agree"], true);
     let alone = run(&["meta", "hash"]).await;
-    assert!(String::from_utf8_lossy(&alone.stderr).contains("cannot be compared"), "{alone:?}");
+    assert!(String::from_utf8_lossy(&alone.stderr).contains("no other member"), "{alone:?}");
     assert!(json(&["ring", "plan", "--add", "1"]).await["plans"].is_array());
     let events = run(&["events", "--kind", "lease", "-o", "jsonl", "--backlog", "5"]).await;
     let text = String::from_utf8_lossy(&events.stdout);

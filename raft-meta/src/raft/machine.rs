@@ -126,11 +126,15 @@ impl Machine {
     async fn builder(&self) -> Builder {
         let covered = self.log_size.lock().reset();
         if self.snapshots.is_lent() {
+            let advice = match covered.is_old {
+                true => "it is cut for its age, every eight hours, and a copy must fit between two cuts",
+                false => "free this member's disk, or write less meanwhile",
+            };
             tracing::warn!(
                 log_bytes = covered.bytes,
                 free_bytes = self.snapshots.files.free_bytes(),
                 "the log cannot wait any longer for a member that takes a copy, which may need another: \
-                 free this member's disk, or write less meanwhile (docs/operate/members.md)"
+                 {advice} (docs/operate/members.md)"
             );
         }
         let machine = Arc::clone(&self.machine);
