@@ -80,6 +80,10 @@ impl Inbound {
             taken.done.cancelled().await;
         }
     }
+    pub(super) fn awaits_answers(&self) -> bool {
+        let lanes = self.lanes.lock().clone();
+        lanes.iter().any(|taken| taken.lane.look(|state| state.under_way.has_grain_call()))
+    }
     pub(super) fn close(&self) {
         self.ended.cancel();
     }

@@ -186,6 +186,13 @@ impl Transport {
         futures::future::join_all(peers.iter().map(|peer| peer.farewell())).await;
     }
 
+    /// Whether a peer's call to a grain has no answer yet.
+    #[doc(hidden)]
+    pub fn owes_answers(&self) -> bool {
+        let peers: Vec<_> = self.inbound.lock().values().cloned().collect();
+        peers.iter().any(|peer| peer.awaits_answers())
+    }
+
     /// Closes everything: on shutdown, after the session has ended.
     pub fn close(&self) {
         let links = self.links.remove(|_, _| true);

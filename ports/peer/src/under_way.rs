@@ -62,6 +62,11 @@ impl UnderWay {
         late
     }
 
+    /// Whether a call to a grain is among them. A call to a node's address may wait for that node's end.
+    pub(super) fn has_grain_call(&self) -> bool {
+        self.calls.values().any(|call| call.grain.addressed().is_none())
+    }
+
     /// No deadline comes before this.
     pub(super) fn earliest(&self) -> BootTime {
         self.earliest

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet_core::BoxFuture;
+use millet_core::{BootTime, BoxFuture};
 use millet_directory::{Left, Residents};
 use millet_world::{signals::Endings, supervisor};
 
@@ -95,12 +95,7 @@ impl Node {
             if tokio::time::timeout(left.min(FAREWELL), self.runtime.tells_sent()).await.is_err() {
                 tracing::warn!(node = %self.id(), "tells are still on their way to other nodes");
             }
-            tokio::select! {
-                () = self.transport.farewell() => {}
-                () = self.valid_for(FAREWELL) => {
-                    tracing::warn!(node = %self.id(), "a peer did not say farewell within {FAREWELL:?}");
-                }
-            }
+            self.say_farewell(drained_by).await;
             self.wait_for_other_nodes(drained_by.since(self.world.clock.boottime())).await;
             directory.close(drained, until).await
         };
@@ -115,6 +110,21 @@ impl Node {
             launcher.ended(session);
         }
         self.end(left).await
+    }
+
+    /// Asks the peers for no more calls, and waits until they have their answers. A call that has followed its grain to
+    /// another node is still answered from here, so the peers' time begins after it, or at `drained_by` (G3c).
+    async fn say_farewell(&self, drained_by: BootTime) {
+        let patience = async {
+            while self.transport.owes_answers() && self.world.clock.boottime().after(LOOK) < drained_by {
+                tokio::time::sleep(LOOK).await;
+            }
+            self.valid_for(FAREWELL).await;
+        };
+        tokio::select! {
+            () = self.transport.farewell() => {}
+            () = patience => tracing::warn!(node = %self.id(), "a peer did not say farewell within {FAREWELL:?}"),
+        }
     }
 
     async fn end(self, left: Left) -> Departure {
