@@ -193,6 +193,8 @@ async fn a_hot_grain_moves_while_answers_wait_for_their_commit_and_no_request_fa
 }
 
 /// The request waits behind a turn while its grain moves, so the old node passes it on and owes the answer.
+///
+/// Shows G3c.
 #[tokio::test(start_paused = true)]
 async fn g3c_a_leaving_node_answers_a_request_that_it_has_forwarded() {
     let mut stage = Stage::with(leased).await;
