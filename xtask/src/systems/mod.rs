@@ -109,7 +109,8 @@ fn test_template(tools: &Tools, template: &str) -> Result<()> {
 /// The demo with a kill, under Wine.
 fn demo(tools: &Tools) -> Result<()> {
     let realm = cargo::executable(&mut tools.command("cargo", &tools.root), "realm", &WINDOWS)?;
-    let args = ["demo", "--players=50", "--seconds=20", "--kill-after=4", "--json"];
+    // All sockets go through Wine's one server process. At the demo's own rate, calls come close to their deadline.
+    let args = ["demo", "--players=50", "--rate=20", "--seconds=20", "--kill-after=4", "--json"];
     let printed = tools.wine(&realm, &args, &tools.dir)?;
     let report: Value =
         serde_json::from_str(printed.lines().rfind(|line| line.starts_with('{')).context("no report")?)?;

@@ -106,20 +106,12 @@ impl Bots {
 
     /// Measures how many calls a second the cluster takes from `callers` that do wait.
     pub(crate) async fn capacity(self: &Arc<Self>, seed: u64, callers: usize, time: Duration) -> f64 {
-        let done = Arc::new(AtomicU64::new(0));
-        let until = Instant::now() + time;
-        let mut tasks = tokio::task::JoinSet::new();
-        for n in 0..callers {
-            let (me, done, mut dice) = (self.clone(), done.clone(), Dice(seed ^ (n as u64) << 32));
-            tasks.spawn(async move {
-                while Instant::now() < until {
-                    me.act(&mut dice).await;
-                    done.fetch_add(1, Ordering::Relaxed);
-                }
-            });
-        }
-        while tasks.join_next().await.is_some() {}
-        done.load(Ordering::Relaxed) as f64 / time.as_secs_f64()
+        let me = self.clone();
+        throughput(seed, callers, time, move |mut dice| {
+            let me = me.clone();
+            async move { me.act(&mut dice).await }
+        })
+        .await
     }
 
     /// Issues `rate` calls a second until `until` (driver's clock).
@@ -260,5 +252,43 @@ impl Dice {
     }
     pub fn below(&mut self, n: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(n)) >> 64) as u64
+    }
+}
+
+/// Calls a second that end within `time`; at least one call counts. Each caller's last call ends later. Counting
+/// those would overrate a slow machine, and the bots would overload it.
+async fn throughput<F: Future<Output = ()> + Send>(
+    seed: u64,
+    callers: usize,
+    time: Duration,
+    call: impl Fn(Dice) -> F + Clone + Send + 'static,
+) -> f64 {
+    let start = tokio::time::Instant::now();
+    let mut tasks = tokio::task::JoinSet::new();
+    for n in 0..callers {
+        let (call, mut dice) = (call.clone(), Dice(seed ^ (n as u64) << 32));
+        tasks.spawn(async move {
+            let mut done = 0;
+            while start.elapsed() < time {
+                call(Dice(dice.next())).await;
+                done += u64::from(start.elapsed() <= time);
+            }
+            done
+        });
+    }
+    tasks.join_all().await.iter().sum::<u64>().max(1) as f64 / time.as_secs_f64()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_that_end_after_the_measurement_do_not_count() {
+        let rate = |ms| {
+            // tidy: sleep: the length of a call, on a paused clock
+            throughput(1, 64, Duration::from_secs(2), move |_| tokio::time::sleep(Duration::from_millis(ms)))
+        };
+        assert_eq!([rate(900).await, rate(3000).await], [64.0, 0.5]);
     }
 }
