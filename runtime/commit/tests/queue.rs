@@ -254,6 +254,24 @@ async fn a_transaction_that_waits_between_two_attempts_follows_its_grain_off_a_l
     }
 }
 
+/// Its grain moves before the leave begins, so the old node passes it on and owes the answer.
+///
+/// Shows G3c.
+#[tokio::test(start_paused = true)]
+async fn a_leaving_node_answers_a_transaction_that_it_has_forwarded() {
+    let mut stage = Stage::with(leased).await;
+    let (host, far) = (stage.host_of(1).await, stage.far().await);
+    let (one, shop) = (stage.get(1), stage.get(far));
+    let next = stage.cluster.node((host + 1) % 3).directory().session().expect("it runs").id();
+    let buy = after(50, async { one.atomic(vec![Join(far, vec![Put(2)])]).await });
+    let move_and_leave = after(100, async {
+        stage.cluster.node(host).runtime().migrate(&grain_id::<ScriptService>(1), next, SECOND).await;
+        after(1000, stage.cluster.leave(host)).await
+    });
+    let (_, bought, left) = join!(shop.atomic(vec![WaitMs(5000)]), buy, move_and_leave);
+    assert_eq!((bought, left.closed, stage.log(far).await), (Ok(0), true, vec![2]));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_panic_in_a_contested_grain_is_not_retried_and_loses_no_earlier_change() {
     let stage = Stage::start().await;

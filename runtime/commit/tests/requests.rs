@@ -6,13 +6,13 @@ use futures::{StreamExt as _, future::join_all, stream};
 use millet::{
     CallError,
     prelude::GrainOptions,
-    testing::{CrashAt, StoreFault, Writes, grain_id, pass},
+    testing::{CrashAt, StoreFault, Writes, pass},
 };
 use tokio::time::Instant;
 
 use crate::{
     queue::after,
-    stage::{SECOND, ScriptRef, ScriptService, Stage, Step::*, assert_error, leased, outside, refused},
+    stage::{SECOND, ScriptRef, Stage, Step::*, assert_error, leased, outside, refused},
 };
 
 /// Shows G11.
@@ -190,23 +190,4 @@ async fn a_hot_grain_moves_while_answers_wait_for_their_commit_and_no_request_fa
         tokio::join!(requests, after(800, stage.cluster.leave(host)));
         assert_eq!(stage.log(1).await.len(), 400);
     }
-}
-
-/// The request waits behind a turn while its grain moves, so the old node passes it on and owes the answer.
-///
-/// Shows G3c.
-#[tokio::test(start_paused = true)]
-async fn g3c_a_leaving_node_answers_a_request_that_it_has_forwarded() {
-    let mut stage = Stage::with(leased).await;
-    let (one, old) = (stage.get(1), stage.host_of(1).await);
-    let new = (old + 1) % 3;
-    let to = stage.cluster.node(new).directory().session().expect("it runs").id();
-    let request = after(50, async { one.once(1, vec![WaitMs(6000), Add(1)]).await });
-    let move_and_leave = after(100, async {
-        stage.cluster.node(old).runtime().migrate(&grain_id::<ScriptService>(1), to, SECOND).await;
-        pass(SECOND).await;
-        stage.cluster.leave(old).await
-    });
-    let (_, heard, left) = tokio::join!(one.plain(vec![WaitMs(200)]), request, move_and_leave);
-    assert_eq!((heard, left.closed, stage.host_of(1).await), (Ok(1), true, new));
 }
