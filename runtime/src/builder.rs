@@ -21,16 +21,12 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Grain, GrainOptions, Runtime, Site,
-    activation::host::Host,
+    activation::{any_grain::GrainTable, host::Host},
     backlog::Backlog,
     bounds::Room,
-    calling::{
-        binding::{Binding, Deliver},
-        rings,
-    },
+    calling::{binding::Binding, rings},
     declared::{Declared, Program},
     deps::{Bindings, Deps},
-    hosts::AnyHost,
     metrics::stats::Counters,
     runtime::Hosts,
     stripe::STRIPES,
@@ -66,8 +62,7 @@ pub struct RuntimeBuilder {
 struct Registered {
     service: ServiceInfo,
     options: GrainOptions,
-    migrates: bool,
-    install: fn(GrainType, GrainOptions, &Arc<Deps>, &mut Hosts, &mut [Bindings]),
+    grain: GrainTable,
 }
 
 impl Registered {
@@ -165,15 +160,13 @@ impl RuntimeBuilder {
 
     /// Hosts grains of type `G`.
     #[must_use]
-    pub fn grain<G: Grain>(mut self) -> Self {
-        let options = G::options();
-        self.declared.push(Declared::of::<G>(options.clone()));
-        self.types.push(Registered {
-            service: ServiceInfo::of::<G::Service>(),
-            options,
-            migrates: G::MIGRATES,
-            install: install::<G>,
-        });
+    pub fn grain<G: Grain>(self) -> Self {
+        self.declare(Declared::of::<G>())
+    }
+
+    fn declare(mut self, ty: Declared) -> Self {
+        self.types.push(Registered { service: ty.service, options: ty.options.clone(), grain: ty.grain });
+        self.declared.push(ty);
         self
     }
 
@@ -322,7 +315,7 @@ impl RuntimeBuilder {
                 )
                 .map_err(|why| BuildError::BadType { ty: ty.to_string(), why })?;
             services.push(r.service);
-            (r.install)(ty, r.options, &deps, &mut hosts, &mut bindings);
+            install(ty, r, &deps, &mut hosts, &mut bindings);
         }
         let bindings = bindings.map(Arc::new);
         deps.bindings.get_or_init(|| bindings.each_ref().map(Arc::downgrade));
@@ -358,23 +351,18 @@ fn checked(r: &Registered, hosts: &Hosts) -> Result<GrainType, BuildError> {
     if Offer::is_named(&ty) {
         return Err(bad("Millet keeps this name for itself; rename it".into()));
     }
-    r.options.check(r.service.keys, r.migrates).map_err(bad)?;
+    r.options.check(r.service.keys, r.grain.migrates).map_err(bad)?;
     Ok(ty)
 }
 
-fn install<G: Grain>(
-    ty: GrainType,
-    options: GrainOptions,
-    deps: &Arc<Deps>,
-    hosts: &mut Hosts,
-    bindings: &mut [Bindings],
-) {
-    let host: Arc<Host<G>> = Host::new(ty.clone(), options, deps.clone());
-    let deliver: Arc<dyn Deliver<G::Service>> = host.clone();
+fn install(ty: GrainType, r: Registered, deps: &Arc<Deps>, hosts: &mut Hosts, bindings: &mut [Bindings]) {
+    let (host, service) = (Host::new(ty.clone(), r.grain, r.options, deps.clone()), r.grain.service);
     for stripe in bindings {
-        stripe.add(Binding { deps: deps.clone(), host: Some(deliver.clone()), ty: Ok(ty.clone()) });
+        stripe.add(
+            service.id,
+            Binding { deps: deps.clone(), host: Some(host.clone()), ty: Ok(ty.clone()), service },
+        );
     }
-    let host: Arc<dyn AnyHost> = host;
     hosts.by_name.insert(ty, host);
 }
 

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use millet_commit::fields::field::Visitor;
 use millet_core::{
-    ClientMark, ErrorKind, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
+    ClientMark, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
     marks::{Audience, Marks},
     service::Aliases,
     store::StateStore,
@@ -20,13 +20,9 @@ use millet_manifest::{State, is_system, signature::Signature};
 use parking_lot::Mutex;
 
 use crate::{
-    Create, Grain, GrainOptions, Hosted as _, WireReply,
-    activation::slots::Slot,
-    grain::{
-        create::{CannotCreate, Source},
-        layout::Layout,
-    },
-    state::saving,
+    Grain, GrainOptions, Hosted as _,
+    activation::{any_grain::GrainTable, layout::Layout, slots::Slot, source::Source},
+    grain::create::CannotCreate,
     unwind::caught_now,
 };
 
@@ -56,32 +52,27 @@ pub struct Declared {
     pub marks: &'static [(MethodId, Marks)],
     pub streams: &'static [&'static str],
     pub views: &'static [(&'static str, Audience)],
-    create: fn(&Key, &dyn Source, Visitor<'_>),
-    decode: fn(MethodId, Bytes) -> Result<(), ErrorKind>,
+    pub(crate) grain: GrainTable,
 }
 
 impl Declared {
-    pub(crate) fn of<G: Grain>(options: GrainOptions) -> Self {
+    pub(crate) fn of<G: Grain>() -> Self {
         Self {
             service: ServiceInfo::of::<G::Service>(),
-            options,
+            options: G::options(),
             signatures: G::Service::SIGNATURES,
             aliases: G::Service::ALIASES,
             client: G::Service::CLIENT,
             marks: G::Service::MARKS,
             streams: G::Service::STREAMS,
             views: G::Service::VIEWS,
-            create: |key, source, see| saving::visit(&mut G::create(&mut Create::new(key, source)), see),
-            decode: |method, args| match G::Service::decode(method, args, WireReply::nobody()) {
-                Ok(_) => Ok(()),
-                Err((error, _)) => Err(error),
-            },
+            grain: GrainTable::of::<G>(),
         }
     }
 
     /// Whether it has this method, and reads these arguments.
     pub fn takes(&self, method: &str, args: Bytes) -> Result<(), String> {
-        let decoded = caught_now(|| (self.decode)(MethodId::of(method), args));
+        let decoded = caught_now(|| self.grain.service.decode_tell(MethodId::of(method), args).map(drop));
         decoded.map_err(|panic| panic.in_hook("deserialize"))?.map_err(|error| error.to_string())
     }
 }
@@ -156,9 +147,11 @@ impl<'a> Sample<'a> {
     }
 
     fn create(&self, ty: &Declared, key: &Key, see: Visitor<'_>) -> Result<(), String> {
-        caught_now(|| (ty.create)(key, self, see)).map_err(|panic| match panic.payload.downcast_ref() {
-            Some(CannotCreate(why)) => why.clone(),
-            None => panic.in_hook("create"),
+        caught_now(|| (ty.grain.create)(key, self).0.persist(see)).map_err(|panic| {
+            match panic.payload.downcast_ref() {
+                Some(CannotCreate(why)) => why.clone(),
+                None => panic.in_hook("create"),
+            }
         })
     }
 }

@@ -89,7 +89,8 @@ impl Deps {
     }
 }
 
-/// The bindings (`calling::binding`) of one stripe, by their type: one for each service.
+/// The bindings (`calling::binding`) of one stripe, by the marker type of their service. They are `Any`, because
+/// `calling` imports this module.
 #[derive(Default)]
 pub(crate) struct Bindings {
     hosted: ByType,
@@ -99,7 +100,7 @@ pub(crate) struct Bindings {
 
 type ByType = HashMap<TypeId, Arc<dyn Any + Send + Sync>, BuildHasherDefault<TypeHasher>>;
 
-/// A `TypeId` is a hash already. Taken as it is, it is a constant of every look-up.
+/// A `TypeId` is a hash already, so it is taken as it is.
 #[derive(Default)]
 struct TypeHasher(u64);
 
@@ -109,31 +110,43 @@ impl Hasher for TypeHasher {
         self.0 = bytes.iter().fold(self.0, |hash, byte| hash.rotate_left(8) ^ u64::from(*byte));
     }
     #[inline]
+    fn write_u64(&mut self, hash: u64) {
+        self.0 ^= hash;
+    }
+    #[inline]
     fn finish(&self) -> u64 {
         self.0
     }
 }
 
 impl Bindings {
-    pub(crate) fn add<B: Any + Send + Sync>(&mut self, binding: B) {
-        self.hosted.insert(TypeId::of::<B>(), Arc::new(binding));
+    pub(crate) fn add<B: Any + Send + Sync>(&mut self, service: TypeId, binding: B) {
+        self.hosted.insert(service, Arc::new(binding));
     }
 
     #[inline(always)]
-    pub(crate) fn get_or<B: Any + Send + Sync>(&self, foreign: impl FnOnce() -> B) -> Arc<B> {
-        let found = match self.hosted.get(&TypeId::of::<B>()) {
+    pub(crate) fn get_or<B: Any + Send + Sync>(
+        &self,
+        service: TypeId,
+        foreign: impl FnOnce() -> B,
+    ) -> Arc<B> {
+        let found = match self.hosted.get(&service) {
             Some(hosted) => hosted.clone(),
-            None => self.foreign_or(foreign),
+            None => self.foreign_or(service, foreign),
         };
-        found.downcast().expect("it is kept under its type")
+        found.downcast().expect("all bindings have one type")
     }
 
     #[inline(never)]
-    fn foreign_or<B: Any + Send + Sync>(&self, make: impl FnOnce() -> B) -> Arc<dyn Any + Send + Sync> {
-        self.foreign.lock().entry(TypeId::of::<B>()).or_insert_with(|| Arc::new(make())).clone()
+    fn foreign_or<B: Any + Send + Sync>(
+        &self,
+        service: TypeId,
+        make: impl FnOnce() -> B,
+    ) -> Arc<dyn Any + Send + Sync> {
+        self.foreign.lock().entry(service).or_insert_with(|| Arc::new(make())).clone()
     }
 
-    pub(crate) fn hosts<B: Any>(&self) -> bool {
-        self.hosted.contains_key(&TypeId::of::<B>())
+    pub(crate) fn hosts(&self, service: TypeId) -> bool {
+        self.hosted.contains_key(&service)
     }
 }

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::join};
 use millet_commit::{Active, Neighbours};
 use millet_core::{
-    BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, NodeId,
-    Outcome, ServiceInfo, SessionId, ShardId,
+    BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
+    NodeId, Outcome, ServiceInfo, SessionId, ShardId,
     callee::{Addressable, IntoKey},
     labels::Labels,
     limits,
@@ -19,10 +19,9 @@ use tokio::sync::oneshot;
 
 use crate::{
     Detached, EndReason, GrainRef, Hosted, Many, Routed, RuntimeStats, To, TypeFigures,
-    activation::cold::EndGuard,
-    calling::{binding::Binding, routed, wait::late},
+    activation::{cold::EndGuard, host::Host},
+    calling::{any_ref::AnyRef, binding::Binding, erased::ServiceTable, routed, wait::late},
     deps::{Bindings, Deps},
-    hosts::AnyHost,
     stripe::{STRIPES, stripe},
     tasks::RunGroup,
 };
@@ -33,12 +32,12 @@ const TELLS_POLL: Duration = Duration::from_millis(10);
 /// The hosted types of a runtime.
 #[derive(Default)]
 pub(crate) struct Hosts {
-    pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<dyn AnyHost>>,
+    pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<Host>>,
 }
 
 impl Hosts {
     /// In the order of their names, which is the same in every process.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<dyn AnyHost>> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Host>> {
         let mut all: Vec<_> = self.by_name.iter().collect();
         all.sort_unstable_by_key(|(ty, _)| *ty);
         all.into_iter().map(|(_, host)| host)
@@ -63,24 +62,31 @@ impl Runtime {
         &self,
         key: impl IntoKey<S>,
     ) -> <S::Interface as Hosted>::Ref {
-        GrainRef::<S::Interface>::of(self.binding(), key.into_key(), None).into()
+        GrainRef::<S::Interface>::of(self.reference(ServiceTable::of::<S::Interface>(), key.into_key()))
+            .into()
     }
 
     /// As [`Ctx::many`](crate::Ctx::many), from outside of any grain.
     pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
-        Many::new(self.binding(), to, None)
+        Many::new(self.binding(ServiceTable::of::<S>()), to, None)
     }
 
     /// As [`Ctx::route`](crate::Ctx::route), from outside of any grain.
     ///
     /// Cancel safety: as [`GrainRef::call`].
     pub async fn route<M: Routed>(&self, args: M::Args) -> Result<M::Res, CallError<M::Error>> {
-        routed::call::<M>(args, |key| GrainRef::new(self.binding(), key, None)).await
+        routed::call::<M>(args, |key| GrainRef::of(self.reference(ServiceTable::of::<M::Service>(), Ok(key))))
+            .await
+    }
+
+    #[inline]
+    fn reference(&self, service: &'static ServiceTable, key: Result<Key, ErrorKind>) -> AnyRef {
+        AnyRef::new(self.binding(service), key, None)
     }
 
     #[inline(always)]
-    fn binding<S: Hosted>(&self) -> Arc<Binding<S>> {
-        self.bindings[stripe()].get_or(|| Binding::foreign(&self.deps))
+    fn binding(&self, service: &'static ServiceTable) -> Arc<Binding> {
+        self.deps.binding_in(&self.bindings[stripe()], service)
     }
 
     /// As [`Ctx::detached`](crate::Ctx::detached), from outside of any grain.
@@ -148,7 +154,7 @@ impl Runtime {
 
     /// Whether grains of this service are hosted here.
     pub fn hosts<S: Hosted>(&self) -> bool {
-        self.bindings[0].hosts::<Binding<S>>()
+        self.bindings[0].hosts(std::any::TypeId::of::<S>())
     }
 
     /// Drops the activations of every type that has a state in `store`, because the store may have lost what they have
@@ -177,9 +183,9 @@ impl Runtime {
     /// Ends the leased grains of the types that migrate, or of the others. Returns how many are left at `until`.
     pub(crate) async fn drain_types(&self, migrating: bool, until: BootTime) -> usize {
         let drain = |guard: &EndGuard| {
-            let leased = self.hosts.all().filter(|host| host.options().ownership == Ownership::Leased);
+            let leased = self.hosts.all().filter(|host| host.options.ownership == Ownership::Leased);
             leased
-                .filter(|host| host.migrates() == migrating)
+                .filter(|host| host.grain.migrates == migrating)
                 .for_each(|host| host.end_all(EndReason::Drain, guard));
         };
         self.ended(until, drain).await

@@ -20,7 +20,7 @@ const BUSY_MS: u32 = 1_000;
 /// Starts the task, if the runtime needs it. It ends with the runtime.
 pub(crate) fn start(runtime: &Arc<Runtime>) {
     if runtime.deps.room.is_some()
-        || runtime.hosts.all().any(|host| host.options().placement == Placement::PerNode)
+        || runtime.hosts.all().any(|host| host.options.placement == Placement::PerNode)
     {
         runtime.deps.spawner.spawn("upkeep", Box::pin(keep_up(Arc::downgrade(runtime))));
     }
@@ -42,7 +42,7 @@ async fn keep_up(runtime: Weak<Runtime>) {
 impl Runtime {
     fn wake_per_node(&self) {
         let owners = &self.deps.owners;
-        for host in self.hosts.all().filter(|host| host.options().placement == Placement::PerNode) {
+        for host in self.hosts.all().filter(|host| host.options.placement == Placement::PerNode) {
             if owners.takes_grains() {
                 host.wake_unless_failing(&Key::Int(owners.node().0));
             }

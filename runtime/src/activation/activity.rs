@@ -11,20 +11,20 @@ use millet_core::{BootTime, MethodId};
 use tokio::sync::oneshot;
 
 use super::{
-    Activation, Runnable,
+    Activation,
     cold::{Shown, System},
     phase::Phase,
     report::{GrainFilter, GrainPhase, GrainRow, Running},
 };
 use crate::{
-    calling::message::{Blocker, Header},
+    calling::{header::Header, message::Blocker},
     metrics::meter::Waited,
 };
 
 /// The value of `Activation::turn` while no turn runs.
 pub(crate) const BETWEEN: u64 = 0;
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// Records the start of a step that may take long and is not a turn, such as loading. Counts nothing.
     pub(crate) fn note_since(&self, now: BootTime) {
         // Zero means `BETWEEN`, so the first millisecond is recorded as 1.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use millet_core::Key;
 
-use super::{Activation, Inner, Runnable, catalog::Locked, host::Host, mailbox::Mailbox, phase::Phase};
+use super::{Activation, Inner, catalog::Locked, host::Host, mailbox::Mailbox, phase::Phase};
 use crate::{backlog::Weight, calling::message::Message, stripe::stripe};
 
 /// A run that a tell has started waits for the sender's thread, which is fastest for a few messages. When so many wait,
@@ -18,14 +18,14 @@ pub(super) const BURST: usize = 32;
 /// turns pass the lines to and fro, which is slower for both.
 const BACK_OFF: usize = 1024;
 
-impl<G: Runnable> Host<G> {
+impl Host {
     /// Queues a tell behind a burst. If there is none, hands it to `plain` with the grain's activation.
     #[inline(always)]
     pub(crate) fn join_burst<E>(
         &self,
         key: &Key,
-        message: Message<G::Service>,
-        plain: impl FnOnce(Option<Arc<Activation<G>>>, Message<G::Service>) -> Result<(), E>,
+        message: Message,
+        plain: impl FnOnce(Option<Arc<Activation>>, Message) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut entry = self.catalog.lock(key);
         if entry.has_waited {
@@ -47,8 +47,8 @@ impl<G: Runnable> Host<G> {
     /// Lets the other sender go on for a while, and then takes its place. The one in that place never gives way, or
     /// both would wait at once.
     #[cold]
-    fn give_way<'a>(&'a self, key: &'a Key, entry: Locked<'a, G>) -> Locked<'a, G> {
-        let behind_another = |act: &Arc<Activation<G>>| {
+    fn give_way<'a>(&'a self, key: &'a Key, entry: Locked<'a>) -> Locked<'a> {
+        let behind_another = |act: &Arc<Activation>| {
             Some(act.inner.lock().cold.as_ref().filter(|cold| cold.sender != stripe())?.queue.len())
         };
         let Some(queued @ BURST..) = entry.get().and_then(behind_another) else { return entry };
@@ -64,10 +64,10 @@ impl<G: Runnable> Host<G> {
     }
 }
 
-impl<G: Runnable> Inner<G> {
+impl Inner {
     /// The queue, if it holds a burst, has room, and one more message needs no charge and wakes no task.
     #[inline]
-    fn burst(&mut self, limit: usize, weight: Weight) -> Option<&mut Mailbox<Message<G::Service>>> {
+    fn burst(&mut self, limit: usize, weight: Weight) -> Option<&mut Mailbox<Message>> {
         let cold = self.cold.as_mut().filter(|_| self.phase == Phase::Running && !self.is_lost)?;
         let queued = cold.queue.len();
         let is_plain = cold.reader_wake.is_none() && weight.pays_for(queued) == 0;

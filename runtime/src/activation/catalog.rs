@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use prefetch_index::prefetch_index;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Activation, Runnable};
+use super::Activation;
 use crate::unwind::caught_now;
 
 /// The number of parts, each with its own lock. A sweep visits a few at a time.
@@ -29,22 +29,22 @@ fn text_hash(text: &str, seed: u64) -> u64 {
     xxh3_64_with_seed(text.as_bytes(), seed)
 }
 
-type Table<G> = table::Table<Arc<Activation<G>>>;
+type Table = table::Table<Arc<Activation>>;
 
 /// One cache line, so that calls to different parts do not contend.
 #[repr(align(64))]
-struct Part<G: Runnable>(Mutex<Table<G>>);
+struct Part(Mutex<Table>);
 
-impl<G: Runnable> Part<G> {
+impl Part {
     #[inline]
-    fn lock(&self) -> MutexGuard<'_, Table<G>> {
+    fn lock(&self) -> MutexGuard<'_, Table> {
         self.0.lock()
     }
 }
 
 /// A key whose part is locked.
-pub(crate) struct Locked<'a, G: Runnable> {
-    table: MutexGuard<'a, Table<G>>,
+pub(crate) struct Locked<'a> {
+    table: MutexGuard<'a, Table>,
     address: &'a Address,
     hash: u32,
     key: &'a Key,
@@ -52,15 +52,15 @@ pub(crate) struct Locked<'a, G: Runnable> {
     pub(crate) has_waited: bool,
 }
 
-impl<G: Runnable> Locked<'_, G> {
+impl Locked<'_> {
     #[inline(always)]
-    pub(crate) fn get(&self) -> Option<&Arc<Activation<G>>> {
+    pub(crate) fn get(&self) -> Option<&Arc<Activation>> {
         self.table.find(self.hash, |a| a.key == *self.key)
     }
 
     /// Adds the activation of a key that has none.
     #[inline]
-    fn insert(&mut self, act: Activation<G>) -> Arc<Activation<G>> {
+    fn insert(&mut self, act: Activation) -> Arc<Activation> {
         let act = Arc::new(act);
         self.table.insert(self.hash, act.clone());
         self.address.follow(&self.table);
@@ -68,20 +68,20 @@ impl<G: Runnable> Locked<'_, G> {
     }
 
     /// False if this very activation is not here. The caller's reference keeps it from being dropped under the lock.
-    fn remove(&mut self, act: &Arc<Activation<G>>) -> bool {
+    fn remove(&mut self, act: &Arc<Activation>) -> bool {
         self.table.remove(self.hash, |a| Arc::ptr_eq(a, act)).is_some()
     }
 }
 
-pub(crate) struct Catalog<G: Runnable> {
+pub(crate) struct Catalog {
     seed: u64,
     closed: AtomicBool,
-    parts: Box<[Part<G>; PARTS]>,
+    parts: Box<[Part; PARTS]>,
     /// Of each part's table. They seldom change, so every core keeps them in its cache.
     addresses: Box<[Address; PARTS]>,
 }
 
-impl<G: Runnable> Catalog<G> {
+impl Catalog {
     /// `seed` must be random, so that callers cannot choose keys that collide.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
@@ -113,7 +113,7 @@ impl<G: Runnable> Catalog<G> {
 
     /// Locks the part of a key.
     #[inline(always)]
-    pub(crate) fn lock<'a>(&'a self, key: &'a Key) -> Locked<'a, G> {
+    pub(crate) fn lock<'a>(&'a self, key: &'a Key) -> Locked<'a> {
         let (at, hash) = self.locate(key);
         let part = &self.parts[at];
         let (table, has_waited) =
@@ -122,22 +122,18 @@ impl<G: Runnable> Catalog<G> {
     }
 
     #[inline(always)]
-    pub(crate) fn find(&self, key: &Key) -> Option<Arc<Activation<G>>> {
+    pub(crate) fn find(&self, key: &Key) -> Option<Arc<Activation>> {
         self.lock(key).get().cloned()
     }
 
     /// Looks at an activation under the lock of its part.
     #[inline]
-    pub(crate) fn look<R>(&self, key: &Key, f: impl FnOnce(&Activation<G>) -> Option<R>) -> Option<R> {
+    pub(crate) fn look<R>(&self, key: &Key, f: impl FnOnce(&Activation) -> Option<R>) -> Option<R> {
         f(self.lock(key).get()?)
     }
 
     /// The activation of this key, made by `make` if there is none. A key never has two (R12). `None` after `clear`.
-    pub(crate) fn find_or(
-        &self,
-        key: &Key,
-        make: impl FnOnce() -> Activation<G>,
-    ) -> Option<Arc<Activation<G>>> {
+    pub(crate) fn find_or(&self, key: &Key, make: impl FnOnce() -> Activation) -> Option<Arc<Activation>> {
         let mut entry = self.lock(key);
         if let Some(found) = entry.get() {
             return Some(found.clone());
@@ -149,14 +145,14 @@ impl<G: Runnable> Catalog<G> {
     #[inline]
     pub(crate) fn add(
         &self,
-        entry: &mut Locked<'_, G>,
-        make: impl FnOnce() -> Activation<G>,
-    ) -> Option<Arc<Activation<G>>> {
+        entry: &mut Locked<'_>,
+        make: impl FnOnce() -> Activation,
+    ) -> Option<Arc<Activation>> {
         (!self.closed.load(Ordering::Acquire)).then(|| entry.insert(make()))
     }
 
     /// Removes this very activation, not a later one of the same key.
-    pub(crate) fn remove(&self, act: &Arc<Activation<G>>) {
+    pub(crate) fn remove(&self, act: &Arc<Activation>) {
         self.lock(&act.key).remove(act);
     }
 
@@ -165,9 +161,9 @@ impl<G: Runnable> Catalog<G> {
     /// this order: first the part's, then the activation's.
     pub(crate) fn succeed(
         &self,
-        act: &Arc<Activation<G>>,
-        successor: impl FnOnce(bool) -> Option<Activation<G>>,
-    ) -> Option<Arc<Activation<G>>> {
+        act: &Arc<Activation>,
+        successor: impl FnOnce(bool) -> Option<Activation>,
+    ) -> Option<Arc<Activation>> {
         let mut entry = self.lock(&act.key);
         let was_here = entry.remove(act);
         successor(was_here).map(|next| if was_here { entry.insert(next) } else { Arc::new(next) })
@@ -183,8 +179,8 @@ impl<G: Runnable> Catalog<G> {
         &self,
         part: usize,
         limit: usize,
-        wanted: &dyn Fn(&Activation<G>) -> bool,
-    ) -> Vec<Arc<Activation<G>>> {
+        wanted: &dyn Fn(&Activation) -> bool,
+    ) -> Vec<Arc<Activation>> {
         self.parts[part % PARTS].lock().iter().filter(|a| wanted(a)).take(limit).cloned().collect()
     }
 

@@ -15,7 +15,12 @@ use millet_core::{BootTime, ErrorKind, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use super::{Activation, Batch, Runnable, mailbox::Mailbox, panics::drop_caught};
+use super::{
+    Activation, Batch,
+    any_grain::{Fire, Work},
+    mailbox::Mailbox,
+    panics::drop_caught,
+};
 use crate::{
     EndReason,
     calling::{message::Message, receipt::Receipt},
@@ -51,9 +56,9 @@ impl Shown {
 pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;
 
 /// An item of the system queue, which goes ahead of the mailbox.
-pub(crate) enum System<G: Runnable> {
+pub(crate) enum System {
     /// A continuation of spawned work.
-    Continue(G::Work),
+    Continue(Work),
     /// Spawned work panicked.
     WorkPanicked(Panic),
     /// A timer is due.
@@ -72,7 +77,7 @@ pub(crate) enum System<G: Runnable> {
     Lend,
 }
 
-impl<G: Runnable> System<G> {
+impl System {
     /// Whether it ends the activation only if that has nothing else to do.
     pub(crate) fn is_optional_end(&self) -> bool {
         matches!(self, Self::Collect(_) | Self::Move(Destination { is_optional: true, .. }))
@@ -80,14 +85,14 @@ impl<G: Runnable> System<G> {
 }
 
 /// Allocated on first use, so that idle activations stay small.
-pub(crate) struct Cold<G: Runnable> {
-    pub(crate) queue: Mailbox<Message<G::Service>>,
-    pub(crate) system: VecDeque<System<G>>,
+pub(crate) struct Cold {
+    pub(crate) queue: Mailbox<Message>,
+    pub(crate) system: VecDeque<System>,
     /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
-    pub(crate) returned: Batch<G>,
+    pub(crate) returned: Batch,
     pub(crate) reader_wake: Option<Waker>,
     pub(crate) work: HashMap<u32, AbortHandle>,
-    pub(crate) timers: Slab<Timer<G>>,
+    pub(crate) timers: Slab<Timer>,
     next_id: u32,
     /// The stripe of the thread whose tells go first in a burst.
     pub(super) sender: usize,
@@ -108,9 +113,9 @@ pub(crate) struct Cold<G: Runnable> {
     pub(super) commits: Option<Arc<Commits>>,
 }
 
-pub(crate) struct Timer<G: Runnable> {
+pub(crate) struct Timer {
     /// `None` while its turn runs.
-    pub(crate) fire: Option<G::Fire>,
+    pub(crate) fire: Option<Fire>,
     pub(crate) every: Option<Duration>,
     /// When it was to fire last, or is to fire next.
     pub(crate) due: BootTime,
@@ -123,12 +128,12 @@ pub(crate) struct Timer<G: Runnable> {
     pub(crate) call: Option<Box<TimerCall>>,
 }
 
-impl<G: Runnable> Cold<G> {
+impl Cold {
     pub(crate) fn after(timers_set: u32) -> Self {
         Self {
             queue: Mailbox::default(),
             system: VecDeque::new(),
-            returned: Batch::<G>::new(),
+            returned: Batch::new(),
             reader_wake: None,
             work: HashMap::new(),
             timers: Slab::after(timers_set),
@@ -170,16 +175,16 @@ impl<G: Runnable> Cold<G> {
 }
 
 /// What an ended activation leaves behind: end guards, and continuations that never ran.
-pub(crate) struct Leftovers<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
+pub(crate) struct Leftovers(pub(crate) Option<Box<Cold>>);
 
-impl<G: Runnable> Leftovers<G> {
+impl Leftovers {
     /// Answers the transactions and requests that have waited for the grain.
     pub(crate) fn refuse(&self, why: &ErrorKind) {
         self.0.iter().flat_map(|cold| &cold.commits).for_each(|commits| commits.close(why));
     }
 
     /// Drops the continuations first, then the guards, which signals the end.
-    pub(crate) fn drop_caught(self, act: &Activation<G>) {
+    pub(crate) fn drop_caught(self, act: &Activation) {
         let Some(mut cold) = self.0 else { return };
         for item in cold.system.drain(..) {
             drop_caught(act, item);
@@ -196,7 +201,7 @@ pub(crate) struct Destination {
     pub(crate) told: oneshot::Sender<HandedTo>,
 }
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     pub(crate) fn set_destination(&self, to: Destination) {
         self.inner.lock().cold().destination = Some(to);
     }

@@ -8,15 +8,15 @@ use millet_commit::{
     Active, CommitQueue, Commits, Neighbours, Node, Resident, Settings, fields::slots::Slot, history::Terms,
 };
 use millet_core::{
-    BoxFuture, ErrorKind, MethodId, Service as _,
+    BoxFuture, ErrorKind, MethodId,
     marks::{Fingerprint, Marks},
     sabotage,
 };
 
-use super::{Activation, Runnable, cold::System, flags::Flag, phase::Phase};
-use crate::{EndReason, Hosted as _};
+use super::{Activation, cold::System, flags::Flag, phase::Phase};
+use crate::EndReason;
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// `None` unless it has used any of these, and after its end.
     #[inline]
     pub(crate) fn commits(&self) -> Option<Arc<Commits>> {
@@ -43,8 +43,11 @@ impl<G: Runnable> Activation<G> {
         method: Option<MethodId>,
     ) -> Option<BoxFuture<'static, Result<(), ErrorKind>>> {
         sabotage!(Q1Plain, return None);
-        let is_transaction = |method| Marks::of::<G::Service>(method).transaction.is_some();
-        if G::Service::MARKS.is_empty() || self.host.options.is_hot || method.is_some_and(is_transaction) {
+        let is_transaction = |method| self.host.grain.service.marks_of(method).transaction.is_some();
+        if self.host.grain.service.marks.is_empty()
+            || self.host.options.is_hot
+            || method.is_some_and(is_transaction)
+        {
             return None;
         }
         self.staged_commits()
@@ -73,7 +76,7 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
-impl<G: Runnable> Resident for Activation<G> {
+impl Resident for Activation {
     fn node(&self) -> &Arc<Node> {
         &self.host.deps.commits
     }
@@ -107,10 +110,10 @@ impl<G: Runnable> Resident for Activation<G> {
         self.host.slots.lock().iter().map(|(_, slot)| slot.clone()).collect()
     }
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
-        Some((self.host.method(id)?.name, Marks::of::<G::Service>(id)))
+        Some((self.host.method(id)?.name, self.host.grain.service.marks_of(id)))
     }
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind> {
-        G::Service::fingerprint(method, args)
+        (self.host.grain.service.fingerprint)(method, args)
     }
     fn lend(self: Arc<Self>) {
         self.push_system(System::Lend);

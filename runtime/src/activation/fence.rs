@@ -15,20 +15,21 @@ use millet_core::{
 };
 
 use super::{
-    Activation, Runnable,
+    Activation,
     flags::Flag,
     phase::{Event, Phase},
 };
 use crate::{
     EndReason,
     calling::{
-        message::{FirstPoll, Header, Message, take_out},
+        header::Header,
+        message::{FirstPoll, Message, take_out},
         origin::{Fence, Gate, frozen},
     },
     checks::LeaseStatus,
 };
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// The entry and exit check, with a fresh clock read against its own session (R12).
     pub(crate) fn lease_status(&self) -> LeaseStatus {
         self.lease_status_at(self.host.deps.clock.boottime())
@@ -94,7 +95,7 @@ impl<G: Runnable> Activation<G> {
 
     /// If the session is frozen, refuses the calls that `take` returns: no turn starts and no caller waits then (R4).
     /// Tells stay, because the session may be renewed. True if it refused any.
-    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Message<G::Service>>) -> bool {
+    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Message>) -> bool {
         if self.lease_status() != LeaseStatus::Frozen {
             return false;
         }
@@ -149,8 +150,8 @@ impl<G: Runnable> Activation<G> {
 /// Awaits `work` and looks after waiting messages. Whenever `work` is pending, this calls `return_to_mailbox` so that
 /// other tasks can reach the run's batch, and refuses calls if the session is frozen.
 #[inline(always)]
-pub(crate) fn watching_mailbox<G: Runnable, T>(
-    act: &Activation<G>,
+pub(crate) fn watching_mailbox<T>(
+    act: &Activation,
     mut work: impl Future<Output = T> + Send + Unpin,
     mut return_to_mailbox: impl FnMut() + Send,
 ) -> impl Future<Output = T> + Send {
@@ -164,7 +165,7 @@ pub(crate) fn watching_mailbox<G: Runnable, T>(
     })
 }
 
-impl<G: Runnable> Fence for Activation<G> {
+impl Fence for Activation {
     fn now(&self) -> LeaseStatus {
         self.lease_status()
     }
@@ -198,7 +199,7 @@ impl<G: Runnable> Fence for Activation<G> {
 }
 
 /// Why the lease of an activation has ended.
-pub(crate) fn why_lease_ended<G: Runnable>(act: &Activation<G>) -> EndReason {
+pub(crate) fn why_lease_ended(act: &Activation) -> EndReason {
     if act.lease.get().is_some_and(|lease| lease.session.is_dead()) {
         EndReason::SessionEnded
     } else {

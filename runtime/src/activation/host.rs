@@ -1,6 +1,7 @@
 //! What all activations of one grain type share: options, catalog, counters, and the records of their failures.
 
 use std::{
+    any::{Any, TypeId},
     collections::HashSet,
     sync::{
         Arc, Weak,
@@ -11,28 +12,31 @@ use std::{
 
 use crate::hooks::run::Hooks;
 use crate::metrics::slow::SlowTurns;
-use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
+use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo};
 use parking_lot::Mutex;
 
 use super::{
-    Activation, Runnable, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot,
-    trouble::Troubles,
+    Activation, Runs as _, any_grain::GrainTable, catalog::Catalog, failures::Failures, orders::Orders,
+    slots::Slot, source::Source, trouble::Troubles,
 };
-use crate::{GrainOptions, bounds::Room, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter};
+use crate::{
+    GrainOptions, Placement, bounds::Room, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter,
+};
 
 /// The limit on remembered keys whose last write has an unknown outcome. Beyond it, every activation of the type opens
 /// its states instead of only loading them.
 const UNSETTLED: usize = 16_384;
 
-pub(crate) struct Host<G: Runnable> {
+pub(crate) struct Host {
     pub(crate) me: Weak<Self>,
     pub(crate) ty: GrainType,
+    pub(crate) grain: GrainTable,
     pub(crate) options: GrainOptions,
     pub(crate) idle_ms: Option<u32>,
     /// Its activations count towards the node's bounds. Millet's own grains and those that belong to their node do not.
     pub(crate) is_bounded: bool,
     pub(crate) deps: Arc<Deps>,
-    pub(crate) catalog: Catalog<G>,
+    pub(crate) catalog: Catalog,
     pub(crate) meter: Meter,
     /// With hooks every turn is timed, so turns that are not timed never look for them.
     pub(crate) hooks: Option<Arc<Hooks>>,
@@ -51,8 +55,8 @@ pub(crate) struct Host<G: Runnable> {
     pub(crate) picks: AtomicUsize,
 }
 
-impl<G: Runnable> Host<G> {
-    pub(crate) fn new(ty: GrainType, options: GrainOptions, deps: Arc<Deps>) -> Arc<Self> {
+impl Host {
+    pub(crate) fn new(ty: GrainType, grain: GrainTable, options: GrainOptions, deps: Arc<Deps>) -> Arc<Self> {
         let idle_ms = options.idle_after.map(|d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX).max(1));
         let catalog = Catalog::new(deps.entropy.next_u64());
         let is_system = ty.as_str().starts_with("millet.");
@@ -62,11 +66,12 @@ impl<G: Runnable> Host<G> {
             is_bounded: !options.placement.is_local() && !is_system,
             slow_turns: SlowTurns::new(deps.slow_turn.filter(|_| !is_system)),
             ty,
+            grain,
             options,
             idle_ms,
             deps,
             catalog,
-            meter: Meter::new(<G::Service as Service>::METHODS).timing_all(hooks.is_some()),
+            meter: Meter::new(grain.service.methods).timing_all(hooks.is_some()),
             hooks,
             numbers: AtomicU32::new(0),
             has_empty_activate: AtomicBool::new(false),
@@ -83,12 +88,12 @@ impl<G: Runnable> Host<G> {
     }
 
     pub(crate) fn method(&self, id: MethodId) -> Option<&'static MethodInfo> {
-        <G::Service as Service>::METHODS.iter().find(|m| m.id == id)
+        self.grain.service.methods.iter().find(|m| m.id == id)
     }
 
     /// Whether every call that has run is answered before the grain's next activation begins.
     pub(crate) fn answers_in_turns(&self) -> bool {
-        G::Service::MARKS.is_empty() && !self.options.is_hot
+        self.grain.service.marks.is_empty() && !self.options.is_hot
     }
 
     /// The room in which each of its activations takes a place, from its claim to its end.
@@ -120,7 +125,7 @@ impl<G: Runnable> Host<G> {
     }
 
     /// As `begin`. `prepare` sees the activation, and whether it is new, before a new one starts.
-    pub(crate) fn begin_with(&self, key: &Key, prepare: &mut impl FnMut(&Arc<Activation<G>>, bool)) {
+    pub(crate) fn begin_with(&self, key: &Key, prepare: &mut impl FnMut(&Arc<Activation>, bool)) {
         let Some(me) = self.me.upgrade() else { return };
         let mut is_new = false;
         let make = || {
@@ -130,7 +135,7 @@ impl<G: Runnable> Host<G> {
         if let Some(act) =
             self.catalog.find_or(key, make).inspect(|act| prepare(act, is_new)).filter(|_| is_new)
         {
-            G::start_run(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
+            Activation::start_run(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
         }
     }
 
@@ -202,5 +207,44 @@ impl<G: Runnable> Host<G> {
 
     pub(crate) fn is_unsettled(&self, key: &Key) -> bool {
         self.all_unsettled.load(Ordering::Acquire) || self.unsettled.lock().contains(key)
+    }
+}
+
+impl Source for Host {
+    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
+        if let Placement::Pool(_) = self.options.placement {
+            return Err(format!(
+                "the workers of a pool have no state; remove state {name:?}, or make the type leased"
+            ));
+        }
+        let mut slots = self.slots.lock();
+        if let Some((_, slot)) = slots.iter().find(|(s, slot)| s == store && slot.name == name) {
+            return Ok(slot.clone());
+        }
+        let found = self.deps.stores.get(store).ok_or_else(|| {
+            let mut known: Vec<_> = self.deps.stores.keys().map(String::as_str).collect();
+            known.sort_unstable();
+            format!(
+                "no state store {store:?} for state {name:?}; known: {}; add it with `.store({store:?}, …)`",
+                known.join(", ")
+            )
+        })?;
+        if self.options.history.is_some()
+            && !self.deps.commits.store().is_ok_and(|own| Arc::ptr_eq(own, found))
+        {
+            return Err(format!(
+                "a type with history keeps all states in the store \"default\"; declare {name:?} there"
+            ));
+        }
+        let slot = Slot::new(name, found.clone());
+        slot.count_in(self.deps.commits.drops());
+        slots.push((store.to_owned(), slot.clone()));
+        Ok(slot)
+    }
+
+    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String> {
+        let found = self.deps.resources.get(&ty).cloned();
+        found
+            .ok_or_else(|| format!("no resource of type {name}; give one to the builder with `.resource(…)`"))
     }
 }

@@ -3,6 +3,8 @@
 //! An idle activation is this object and the boxed grain: no task, no channel, no buffer. `turns` runs it, and
 //! `lifecycle` starts and ends it.
 //!
+//! - The grain: `any_grain` and `any_ctx` are a grain and a turn's context without their Rust types. A new grain gets its
+//!   states from a `source`, which hears their `layout`. It packs its `memory` when it migrates.
 //! - Messages: `queues` and `burst` put them in a `mailbox`, `waiting` watches them during a long turn, and `refuse`
 //!   answers those that will not run.
 //! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
@@ -12,6 +14,8 @@
 //!   `failures`.
 
 pub(crate) mod activity;
+pub(crate) mod any_ctx;
+pub(crate) mod any_grain;
 pub(crate) mod burst;
 pub(crate) mod catalog;
 pub(crate) mod cold;
@@ -20,6 +24,8 @@ pub(crate) mod failures;
 pub(crate) mod fence;
 pub(crate) mod flags;
 pub(crate) mod host;
+pub(crate) mod layout;
+pub(crate) mod memory;
 pub(crate) mod off_turn;
 pub(crate) mod options;
 pub(crate) mod orders;
@@ -29,6 +35,7 @@ pub mod phase;
 pub(crate) mod queues;
 pub(crate) mod refuse;
 pub(crate) mod report;
+pub(crate) mod source;
 pub(crate) mod trouble;
 mod waiting;
 
@@ -41,6 +48,7 @@ use std::{
     task::Waker,
 };
 
+use any_grain::AnyGrain;
 use cold::{Cold, EndGuard, Leftovers};
 use flags::Flags;
 use host::Host;
@@ -55,32 +63,26 @@ use parking_lot::Mutex;
 use phase::{Event, Illegal, Phase};
 
 use crate::calling::{
-    Hosted,
-    message::{FirstPoll, Header, Message},
+    header::Header,
+    message::{FirstPoll, Message},
 };
 
-/// What an activation needs to know of a grain type. `turns` implements it for every [`crate::Grain`].
-pub(crate) trait Runnable: Sized + Send + Sync + 'static {
-    type Service: Hosted;
-    /// The continuation of spawned work.
-    type Work: Send;
-    /// What a timer runs.
-    type Fire: Send + Sync;
-
+/// How an activation's runs start. `turns` implements it, and this folder imports nothing from there.
+pub(crate) trait Runs {
     /// Starts a run, which owns `grain` until both queues are empty. Without a grain, the run activates one.
     fn start_run(
-        act: Arc<Activation<Self>>,
+        act: Arc<Self>,
         spawner: &dyn Spawner,
-        grain: Option<Box<Self>>,
-        first: Option<Message<Self::Service>>,
+        grain: Option<Box<dyn AnyGrain>>,
+        first: Option<Message>,
         poll: FirstPoll<'_>,
     );
 
     /// The run of a timer that has found its grain idle.
-    fn timer_run(act: Arc<Activation<Self>>, grain: Box<Self>, timer: SlabKey) -> BoxFuture<'static, ()>;
+    fn timer_run(act: Arc<Self>, grain: Box<dyn AnyGrain>, timer: SlabKey) -> BoxFuture<'static, ()>;
 }
 
-pub(crate) type Batch<G> = VecDeque<Message<<G as Runnable>::Service>>;
+pub(crate) type Batch = VecDeque<Message>;
 
 /// The lease of an activation. It never changes (R12).
 pub(crate) struct Lease {
@@ -110,26 +112,27 @@ impl Lease {
     }
 }
 
-/// With the counts of its `Arc` it takes two cache lines. A tell touches only the first, which ends behind `key`, and a
-/// turn only the second. Otherwise a sender and a run on two cores would contend for a line with every message.
+/// A sender writes only to the lock at its beginning, and a turn only to the fields at its end. What lies between keeps
+/// them a cache line apart, with an allocator that aligns to 32 bytes. Otherwise a sender and a run on two cores would
+/// contend for a line with every message.
 #[repr(C)]
-pub(crate) struct Activation<G: Runnable> {
-    pub(crate) inner: Mutex<Inner<G>>,
+pub(crate) struct Activation {
+    pub(crate) inner: Mutex<Inner>,
     pub(crate) key: Key,
-    pub(crate) host: Arc<Host<G>>,
+    pub(crate) host: Arc<Host>,
     pub(crate) lease: OnceLock<Lease>,
+    pub(crate) flags: Flags,
     /// The turn that started last: its method id in the high half, its start in the low half (milliseconds since the
     /// runtime's start). Tells timed-out callers what blocked them.
     pub(crate) turn: AtomicU64,
     /// When it was last called, in milliseconds since the runtime's start.
     pub(crate) last_used: AtomicU32,
-    pub(crate) flags: Flags,
     /// Messages that the run has taken out of the queue and not started.
     pub(crate) taken: AtomicU16,
 }
 
-pub(crate) struct Inner<G: Runnable> {
-    grain: Option<Box<G>>,
+pub(crate) struct Inner {
+    grain: Option<Box<dyn AnyGrain>>,
     pub(crate) phase: Phase,
     /// A copy of [`flags::Flag::Lost`], in the senders' cache line.
     is_lost: bool,
@@ -137,11 +140,11 @@ pub(crate) struct Inner<G: Runnable> {
     is_watched: bool,
     /// How many timers had been set when `cold` was last dropped. Keeps an old handle from matching a new timer.
     timers_set: u32,
-    pub(crate) cold: Option<Box<Cold<G>>>,
+    pub(crate) cold: Option<Box<Cold>>,
 }
 
-impl<G: Runnable> Activation<G> {
-    pub(crate) fn new(key: Key, host: Arc<Host<G>>) -> Self {
+impl Activation {
+    pub(crate) fn new(key: Key, host: Arc<Host>) -> Self {
         Self {
             key,
             host,
@@ -162,7 +165,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// An activation that starts without a first message.
-    pub(crate) fn called(key: Key, host: Arc<Host<G>>) -> Self {
+    pub(crate) fn called(key: Key, host: Arc<Host>) -> Self {
         let next = Self::new(key, host);
         next.go(Event::Called);
         next
@@ -170,7 +173,7 @@ impl<G: Runnable> Activation<G> {
 
     /// An activation that has its lease from the start. Its run holds the first message.
     #[inline]
-    pub(crate) fn claimed(key: Key, host: Arc<Host<G>>, lease: Lease) -> Self {
+    pub(crate) fn claimed(key: Key, host: Arc<Host>, lease: Lease) -> Self {
         let mut next = Self { lease: lease.into(), ..Self::new(key, host) };
         next.inner.get_mut().go(Event::Called);
         next.inner.get_mut().go(Event::Claimed);
@@ -179,7 +182,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// The next activation of the same grain, with what waited for the last one.
-    pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
+    pub(crate) fn successor(of: &Self, waiting: Batch) -> Self {
         let next = Self::called(of.key.clone(), of.host.clone());
         let mut inner = next.inner.lock();
         let cold = inner.cold();
@@ -215,7 +218,7 @@ impl<G: Runnable> Activation<G> {
 
     /// The last transition: no message is accepted afterwards. Returns the waiting messages and the leftovers. Drop those
     /// without a lock: users' closures may have their own `Drop`.
-    pub(crate) fn close(&self, event: Event) -> (Batch<G>, Leftovers<G>) {
+    pub(crate) fn close(&self, event: Event) -> (Batch, Leftovers) {
         let mut inner = self.inner.lock();
         inner.go(event);
         (inner.take_waiting(), Leftovers(inner.cold.take()))
@@ -228,8 +231,8 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
-impl<G: Runnable> Inner<G> {
-    pub(crate) fn cold(&mut self) -> &mut Cold<G> {
+impl Inner {
+    pub(crate) fn cold(&mut self) -> &mut Cold {
         self.cold.get_or_insert_with(|| Box::new(Cold::after(self.timers_set)))
     }
     #[inline]
@@ -254,8 +257,8 @@ impl<G: Runnable> Inner<G> {
         self.cold.as_mut()?.reader_wake.take()
     }
     /// Everything that waits, in its order.
-    fn take_waiting(&mut self) -> Batch<G> {
-        let Some(cold) = self.cold.as_mut() else { return Batch::<G>::new() };
+    fn take_waiting(&mut self) -> Batch {
+        let Some(cold) = self.cold.as_mut() else { return Batch::new() };
         let queue = cold.queue.take();
         if cold.returned.is_empty() {
             return queue.into();
@@ -276,7 +279,7 @@ impl<G: Runnable> Inner<G> {
         waker
     }
     #[inline]
-    fn take_idle(&mut self, event: Event) -> Option<Box<G>> {
+    fn take_idle(&mut self, event: Event) -> Option<Box<dyn AnyGrain>> {
         if self.phase != Phase::Idle {
             return None;
         }

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use futures::future::AbortHandle;
 use millet_collections::slab::SlabKey;
 use millet_commit::transaction::Scope;
-use millet_core::{BootTime, Service as _};
+use millet_core::BootTime;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::{
-    Activation, Runnable,
+    Activation, Runs as _,
+    any_grain::{AnyGrain, Fire},
     cold::{OFF_TURN, System, Timer, TimerCall},
     flags::Flag,
     panics::drop_caught,
@@ -27,7 +28,7 @@ use crate::{
     },
 };
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// Stops timers and aborts spawned work. Drops timer callbacks without the lock: their `Drop` may call grains.
     pub(crate) fn stop_off_turn(&self) {
         let (timers, work) = {
@@ -48,7 +49,7 @@ impl<G: Runnable> Activation<G> {
 
     /// Whether spawned work is under way, or its result waits for a turn.
     pub(crate) fn has_work(&self) -> bool {
-        let has_result = |item: &System<G>| matches!(item, System::Continue(_));
+        let has_result = |item: &System| matches!(item, System::Continue(_));
         self.inner.lock().cold.as_ref().is_some_and(|c| !c.work.is_empty() || c.system.iter().any(has_result))
     }
 
@@ -89,7 +90,7 @@ impl<G: Runnable> Activation<G> {
         self: &Arc<Self>,
         after: Duration,
         every: Option<Duration>,
-        fire: G::Fire,
+        fire: Fire,
         call: Option<Box<TimerCall>>,
     ) -> Option<SlabKey> {
         let due = self.host.deps.clock.boottime().after(after);
@@ -129,7 +130,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// Looks at every method timer.
-    fn method_timers<T>(&self, mut see: impl FnMut(SlabKey, &Timer<G>, &TimerCall) -> Option<T>) -> Vec<T> {
+    fn method_timers<T>(&self, mut see: impl FnMut(SlabKey, &Timer, &TimerCall) -> Option<T>) -> Vec<T> {
         let inner = self.inner.lock();
         let timers = inner.cold.iter().flat_map(|cold| cold.timers.iter());
         timers.filter_map(|(id, timer)| see(id, timer, timer.call.as_ref()?)).collect()
@@ -162,14 +163,14 @@ impl<G: Runnable> Activation<G> {
 
     /// Takes an idle grain for the turn of a due timer. The timer was last touched when it was set, so it is fetched from
     /// memory now, together with the others that are due.
-    fn take_for_timer(&self, id: SlabKey) -> Option<Box<G>> {
+    fn take_for_timer(&self, id: SlabKey) -> Option<Box<dyn AnyGrain>> {
         let mut inner = self.inner.lock();
         inner.cold.iter().for_each(|cold| cold.timers.prefetch(id));
         inner.take_idle(Event::Woken)
     }
 
     /// What a due timer runs; `None` if it was cancelled meanwhile.
-    pub(crate) fn timer_due(&self, id: SlabKey) -> Option<DueTimer<G>> {
+    pub(crate) fn timer_due(&self, id: SlabKey) -> Option<DueTimer> {
         let mut inner = self.inner.lock();
         let timers = &mut inner.cold.as_mut()?.timers;
         let timer = timers.get_mut(id)?;
@@ -184,7 +185,7 @@ impl<G: Runnable> Activation<G> {
 
     /// Arms a periodic timer again after its turn, so that it has one firing at a time. Returns the callback if the timer will
     /// not fire again.
-    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<G::Fire> {
+    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer) -> Option<Fire> {
         let Some(every) = due.every else { return Some(due.fire) };
         let now = self.host.deps.clock.boottime();
         let mut inner = self.inner.lock();
@@ -234,16 +235,18 @@ pub(crate) struct PackedTimer {
 }
 
 /// A timer whose turn is to run.
-pub(crate) struct DueTimer<G: Runnable> {
-    pub(crate) fire: G::Fire,
+pub(crate) struct DueTimer {
+    pub(crate) fire: Fire,
     every: Option<Duration>,
 }
 
-impl<G: Runnable> Timed for Activation<G> {
+impl Timed for Activation {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
             What::Tick(id) => match self.take_for_timer(id) {
-                Some(grain) => return others.add(G::Service::NAME, G::timer_run(self, grain, id)),
+                Some(grain) => {
+                    return others.add(self.host.grain.service.name, Self::timer_run(self, grain, id));
+                }
                 None => System::Tick(id),
             },
             What::Flush => System::Flush,
@@ -254,36 +257,29 @@ impl<G: Runnable> Timed for Activation<G> {
     }
 }
 
-/// An activation without its type, as a timer handle needs it.
-pub(crate) trait HasTimers: Send + Sync {
+/// What a timer's handle does.
+impl Activation {
     /// The transaction that the calling code is a turn of.
-    fn scope(&self) -> Option<Arc<Scope>>;
-    fn cancel_timer(&self, id: SlabKey);
-    /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
-    fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32>;
-    fn set_late_ticks(&self, id: SlabKey, late: LateTicks);
-}
-
-impl<G: Runnable> HasTimers for Activation<G> {
-    fn scope(&self) -> Option<Arc<Scope>> {
+    pub(crate) fn scope(&self) -> Option<Arc<Scope>> {
         self.commits()?.scope()
     }
 
-    fn cancel_timer(&self, id: SlabKey) {
+    pub(crate) fn cancel_timer(&self, id: SlabKey) {
         let timer = self.inner.lock().cold.as_mut().and_then(|c| c.timers.remove(id));
         if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {
             self.host.deps.timers.cancel(armed);
         }
     }
 
-    fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32> {
+    /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
+    pub(crate) fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32> {
         let mut inner = self.inner.lock();
         let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else { return Some(0) };
         timer.left = timer.left.into_iter().chain(most).min();
         timer.left
     }
 
-    fn set_late_ticks(&self, id: SlabKey, late: LateTicks) {
+    pub(crate) fn set_late_ticks(&self, id: SlabKey, late: LateTicks) {
         if let Some(timer) = self.inner.lock().cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
             timer.late = late;
         }

@@ -9,14 +9,13 @@ use millet_core::{
     store::Token,
 };
 
-use super::Runnable;
 use crate::{
     EndReason,
     activation::{Activation, cold::System, flags::Flag},
     checks::LeaseStatus,
 };
 
-impl<G: Runnable> Owner for Activation<G> {
+impl Owner for Activation {
     fn grain(&self) -> GrainId {
         self.id()
     }

@@ -3,7 +3,7 @@
 
 use millet_core::{ErrorKind, PlatformError};
 
-use super::{Activation, Runnable};
+use super::Activation;
 use crate::{
     EndReason,
     checks::LeaseStatus,
@@ -11,22 +11,18 @@ use crate::{
 };
 
 /// Drops a user's value and catches a panic of its `Drop`. True if it panicked.
-pub(crate) fn drop_caught<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
+pub(crate) fn drop_caught<T>(act: &Activation, left: T) -> bool {
     run_caught(act, "drop", || drop(left)).is_none()
 }
 
 /// Runs a user's code outside a turn. `None` if it panicked.
-pub(crate) fn run_caught<G: Runnable, T>(
-    act: &Activation<G>,
-    what: &'static str,
-    code: impl FnOnce() -> T,
-) -> Option<T> {
+pub(crate) fn run_caught<T>(act: &Activation, what: &'static str, code: impl FnOnce() -> T) -> Option<T> {
     caught_now(code).map_err(|panic| answer_panic(act, panic, what)).ok()
 }
 
 /// Awaits a save outside a turn, where nothing else would catch a panic of `persist`. An error ends the activation.
-pub(crate) async fn save_caught<G: Runnable>(
-    act: &Activation<G>,
+pub(crate) async fn save_caught(
+    act: &Activation,
     save: impl Future<Output = Result<(), ErrorKind>> + Send,
 ) -> Result<(), EndReason> {
     match caught(save).await {
@@ -39,7 +35,7 @@ pub(crate) async fn save_caught<G: Runnable>(
 }
 
 /// Logs a panic and answers the callers it left behind: after the exit check, like any other output.
-pub(crate) fn answer_panic<G: Runnable>(act: &Activation<G>, panic: Panic, what: &'static str) {
+pub(crate) fn answer_panic(act: &Activation, panic: Panic, what: &'static str) {
     let deps = &act.host.deps;
     let id = deps.entropy.next_u64();
     let said = panic_message(&*panic.payload);

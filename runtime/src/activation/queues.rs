@@ -8,7 +8,8 @@ use millet_core::ErrorKind;
 use parking_lot::MutexGuard;
 
 use super::{
-    Activation, Batch, Inner, Runnable,
+    Activation, Batch, Inner, Runs as _,
+    any_grain::AnyGrain,
     burst::BURST,
     cold::System,
     flags::Flag,
@@ -18,38 +19,38 @@ use super::{
 use crate::calling::message::{FirstPoll, Message};
 
 /// Why a mailbox did not take a message. Each variant returns the message.
-pub(crate) enum NotTaken<G: Runnable> {
+pub(crate) enum NotTaken {
     /// The activation has ended: look the grain up again.
-    Gone(Arc<Activation<G>>, Message<G::Service>),
+    Gone(Arc<Activation>, Message),
     /// The lease has ended while the last turn still runs: the grain is elsewhere.
-    Lost(Message<G::Service>),
+    Lost(Message),
     /// Its session is frozen (R4).
-    Frozen(Message<G::Service>),
+    Frozen(Message),
     /// The mailbox is full.
-    Full(Arc<Activation<G>>, Message<G::Service>),
+    Full(Arc<Activation>, Message),
     /// All mailboxes of the node together are, as the error says.
-    OverBudget(Box<ErrorKind>, Message<G::Service>),
+    OverBudget(Box<ErrorKind>, Message),
 }
 
 /// The result of [`Activation::refill`].
-pub(crate) enum Next<G: Runnable> {
+pub(crate) enum Next {
     /// The grain was put back; the run is over.
     Idle,
     /// There is more to do.
-    More(Box<G>),
+    More(Box<dyn AnyGrain>),
     /// Both queues are empty, but the run lingers.
-    Nothing(Box<G>),
+    Nothing(Box<dyn AnyGrain>),
 }
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// Takes a message: an idle activation starts a run with it, a busy one queues it. `host` is `self.host`.
     #[inline]
     pub(crate) fn push(
         self: Arc<Self>,
-        host: &Host<G>,
-        mut message: Message<G::Service>,
+        host: &Host,
+        mut message: Message,
         poll: FirstPoll<'_>,
-    ) -> Result<(), NotTaken<G>> {
+    ) -> Result<(), NotTaken> {
         let grain = {
             let mut inner = self.inner.lock();
             match inner.phase {
@@ -81,8 +82,7 @@ impl<G: Runnable> Activation<G> {
                     }
                     let count = message.header.weight.pays_for(inner.queued());
                     if count > 0 && !message.header.trail.is_charged() {
-                        let each = size_of_val(&message) + message.header.weight.bytes();
-                        match host.deps.backlog.charge(count, each) {
+                        match host.deps.backlog.charge(count, message.bytes()) {
                             Ok(charge) => message.header.trail.keep_charge(charge),
                             Err(kind) => return Err(NotTaken::OverBudget(kind.into(), message)),
                         }
@@ -105,23 +105,23 @@ impl<G: Runnable> Activation<G> {
                 }
             }
         };
-        G::start_run(self, &*host.deps.spawner, grain, Some(message), poll);
+        Activation::start_run(self, &*host.deps.spawner, grain, Some(message), poll);
         Ok(())
     }
 
     /// Takes the grain if the activation is idle: for a new run, or to end it.
     #[inline]
-    pub(crate) fn take_idle(&self, event: Event) -> Option<Box<G>> {
+    pub(crate) fn take_idle(&self, event: Event) -> Option<Box<dyn AnyGrain>> {
         self.inner.lock().take_idle(event)
     }
 
     /// Puts an item into the system queue. False if the activation takes none: not begun, or ending.
-    pub(crate) fn push_system(self: &Arc<Self>, item: System<G>) -> bool {
+    pub(crate) fn push_system(self: &Arc<Self>, item: System) -> bool {
         self.push_system_with(item, FirstPoll::Spawned)
     }
 
     /// As `push_system`; `poll` says how a new run gets its first poll.
-    pub(crate) fn push_system_with(self: &Arc<Self>, item: System<G>, poll: FirstPoll<'_>) -> bool {
+    pub(crate) fn push_system_with(self: &Arc<Self>, item: System, poll: FirstPoll<'_>) -> bool {
         let flag = if matches!(item, System::Look(_)) { Flag::Look } else { Flag::System };
         let grain = {
             let mut inner = self.inner.lock();
@@ -154,12 +154,12 @@ impl<G: Runnable> Activation<G> {
             inner.go(Event::Woken);
             inner.grain.take()
         };
-        G::start_run(self.clone(), &*self.host.deps.spawner, grain, None, poll);
+        Activation::start_run(self.clone(), &*self.host.deps.spawner, grain, None, poll);
         true
     }
 
     /// Takes what waits in the system queue, at most `limit`.
-    pub(crate) fn take_system(&self, limit: usize) -> VecDeque<System<G>> {
+    pub(crate) fn take_system(&self, limit: usize) -> VecDeque<System> {
         let mut inner = self.inner.lock();
         let waiting = inner.cold.as_mut().map(|c| &mut c.system);
         if let Some(waiting) = waiting.filter(|w| w.len() > limit) {
@@ -171,7 +171,7 @@ impl<G: Runnable> Activation<G> {
 
     /// After a run's first turn: puts the grain back, or returns it if there is more to do.
     #[inline]
-    pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {
+    pub(crate) fn rest(&self, grain: Box<dyn AnyGrain>) -> Option<Box<dyn AnyGrain>> {
         let inner = self.inner.lock();
         if !self.flags.is_empty() || inner.cold.as_ref().is_some_and(|cold| cold.has_messages()) {
             return Some(grain);
@@ -182,7 +182,7 @@ impl<G: Runnable> Activation<G> {
 
     /// Ends a run that has emptied both queues.
     #[inline(always)]
-    fn put_back(mut inner: MutexGuard<'_, Inner<G>>, grain: Box<G>) {
+    fn put_back(mut inner: MutexGuard<'_, Inner>, grain: Box<dyn AnyGrain>) {
         let old_waker = if inner.cold.is_some() { inner.shrink() } else { None };
         inner.grain = Some(grain);
         inner.go(Event::Emptied);
@@ -191,7 +191,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// Fills the empty `batch` with waiting messages. If there are none, puts the grain back, unless `linger` is set.
-    pub(crate) fn refill(&self, grain: Box<G>, batch: &mut Batch<G>, linger: bool) -> Next<G> {
+    pub(crate) fn refill(&self, grain: Box<dyn AnyGrain>, batch: &mut Batch, linger: bool) -> Next {
         let mut inner = self.inner.lock();
         if let Some(cold) = inner.cold.as_mut().filter(|cold| cold.has_messages()) {
             if cold.returned.is_empty() {
@@ -213,7 +213,7 @@ impl<G: Runnable> Activation<G> {
 
     /// Gives the run's batch back while a turn waits, so that the messages can be sent elsewhere at once if the lease
     /// ends. [`Self::refill`] takes them again.
-    pub(crate) fn return_to_mailbox(&self, batch: &mut Batch<G>) {
+    pub(crate) fn return_to_mailbox(&self, batch: &mut Batch) {
         if batch.is_empty() {
             return;
         }
@@ -246,8 +246,8 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn more_readers(
         &self,
         waker: &Waker,
-        take: impl FnOnce(&mut Batch<G>, &mut Vec<Message<G::Service>>) -> Vec<Message<G::Service>>,
-    ) -> Vec<Message<G::Service>> {
+        take: impl FnOnce(&mut Batch, &mut Vec<Message>) -> Vec<Message>,
+    ) -> Vec<Message> {
         let mut inner = self.inner.lock();
         let cold = inner.cold();
         let taken = take(&mut cold.returned, cold.queue.waiting());

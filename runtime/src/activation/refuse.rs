@@ -6,11 +6,11 @@ use std::time::Duration;
 use millet_core::{Envelope, ErrorKind, PlatformError, Sender};
 
 use super::{
-    Activation, Runnable,
+    Activation,
     panics::{answer_panic, drop_caught},
 };
 use crate::{
-    Hosted, Placement,
+    Placement,
     calling::{message::Message, tell::Source},
     unwind::{caught_now, panic_message},
 };
@@ -19,15 +19,15 @@ use crate::{
 /// while a store refuses every owner.
 const FORWARD_PAUSE: Duration = Duration::from_millis(100);
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// Answers a message that has not run and will not run here. If the grain is elsewhere, a tell is forwarded and a
     /// call is resent by its caller (R13).
-    pub(crate) fn refuse(&self, message: Message<G::Service>, error: impl Into<PlatformError>) {
+    pub(crate) fn refuse(&self, message: Message, error: impl Into<PlatformError>) {
         // A worker's key is not the one that was called, and only errors of the called grain are followed.
         let is_worker = matches!(self.host.options.placement, Placement::Pool(_));
         let error = if is_worker { error.into() } else { error.into().at(&self.id()) };
         if !message.header.one_way {
-            return message.reject(error);
+            return message.reject(self.host.grain.service, error);
         }
         if let Some(receipt) = message.header.trail.receipt()
             && receipt.refuse(&self.host.deps, &self.id(), &error)
@@ -43,7 +43,7 @@ impl<G: Runnable> Activation<G> {
         self.host.deps.counters.tells_lost.add(1);
     }
 
-    fn follow(&self, message: Message<G::Service>, error: PlatformError) -> Result<(), PlatformError> {
+    fn follow(&self, message: Message, error: PlatformError) -> Result<(), PlatformError> {
         if !error.kind().is_followed() {
             return Err(error);
         }
@@ -53,7 +53,7 @@ impl<G: Runnable> Activation<G> {
         self.send_on(message, is_placed).map_err(|kind| PlatformError::new(kind).at(&self.id()))
     }
 
-    fn send_on(&self, message: Message<G::Service>, is_placed: bool) -> Result<(), ErrorKind> {
+    fn send_on(&self, message: Message, is_placed: bool) -> Result<(), ErrorKind> {
         let deps = &self.host.deps;
         // A forwarded tell is an output of the session that accepted it, and ends with that session (G1c).
         let session = match self.lease.get() {
@@ -61,11 +61,12 @@ impl<G: Runnable> Activation<G> {
             None => deps.owners.own_session(),
         };
         let session = session.filter(|session| !session.is_dead()).ok_or(ErrorKind::Fenced)?;
-        let Message { header, msg, .. } = message;
-        let (method, args) = caught_now(|| G::Service::encode(msg)).unwrap_or_else(|panic| {
-            let why = format!("its arguments cannot be encoded: {}", panic_message(&*panic.payload));
-            Err(ErrorKind::BadArgument { why })
-        })?;
+        let Message { header, mut msg, .. } = message;
+        let (method, args) =
+            caught_now(|| (self.host.grain.service.encode)(&mut msg)).unwrap_or_else(|panic| {
+                let why = format!("its arguments cannot be encoded: {}", panic_message(&*panic.payload));
+                Err(ErrorKind::BadArgument { why })
+            })?;
         // The node that routed it here may route it here again.
         let pause = if header.is_routed && !is_placed { FORWARD_PAUSE } else { Duration::ZERO };
         let envelope = Envelope {

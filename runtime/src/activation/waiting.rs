@@ -8,10 +8,11 @@ use std::{
 
 use millet_core::{BootTime, ErrorKind};
 
-use super::{Activation, Runnable, cold::Cold, phase::Phase};
+use super::{Activation, cold::Cold, phase::Phase};
 use crate::{
     calling::{
-        message::{Header, Message, take_out},
+        header::Header,
+        message::{Message, take_out},
         rings::{self, WaitingCall, Waits},
     },
     tasks::{RunGroup, is_isolated},
@@ -23,7 +24,7 @@ const EVERY: Duration = Duration::from_millis(250);
 /// Behind shorter turns, the run itself soon comes to each message.
 const LONG_TURN: Duration = Duration::from_millis(200);
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     /// For messages that wait without having been queued by a sender.
     pub(crate) fn watch(self: &Arc<Self>) {
         if !std::mem::replace(&mut self.inner.lock().is_watched, true) {
@@ -120,7 +121,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// Takes the queued and returned messages that are `wanted`.
-    pub(crate) fn take_where(&self, wanted: &dyn Fn(&Header) -> bool) -> Vec<Message<G::Service>> {
+    pub(crate) fn take_where(&self, wanted: &dyn Fn(&Header) -> bool) -> Vec<Message> {
         let mut inner = self.inner.lock();
         let Some(cold) = inner.cold.as_mut().filter(|cold| cold.headers().any(wanted)) else {
             return Vec::new();
@@ -134,7 +135,7 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
-impl<G: Runnable> Cold<G> {
+impl Cold {
     /// Of the waiting messages, oldest first.
     fn headers(&self) -> impl Iterator<Item = &Header> {
         self.returned.iter().chain(self.queue.iter()).map(|message| &message.header)

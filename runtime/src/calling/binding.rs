@@ -5,8 +5,14 @@ use std::sync::Arc;
 
 use millet_core::{BootTime, ErrorKind, GrainType, Key, MethodId};
 
-use super::message::{Blocker, FirstPoll, Message};
-use crate::{Hosted, deps::Deps, stripe::stripe};
+use super::{
+    erased::ServiceTable,
+    message::{Blocker, FirstPoll, Message},
+};
+use crate::{
+    deps::{Bindings, Deps},
+    stripe::stripe,
+};
 
 /// When a delivery may activate a grain that is not active.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,52 +32,63 @@ pub(crate) enum NotDelivered {
 }
 
 /// A message that was not taken, and why.
-pub(crate) type Undelivered<S> = Box<(NotDelivered, Message<S>)>;
+pub(crate) type Undelivered = Box<(NotDelivered, Message)>;
 
-/// Delivers to this node's grains of a service, without knowing the type that implements them.
-pub(crate) trait Deliver<S: Hosted>: Send + Sync {
+/// Delivers to this node's grains of a service. `hosts` implements it.
+pub(crate) trait Deliver: Send + Sync {
     fn deliver(
         &self,
         key: &Key,
-        message: Message<S>,
+        message: Message,
         poll: FirstPoll<'_>,
         activate: Activate,
-    ) -> Result<(), Undelivered<S>>;
+    ) -> Result<(), Undelivered>;
     /// Announces a delivery, so that its cache misses overlap with the making of the message.
     fn prefetch(&self, key: &Key);
     /// As `deliver`, for a local call whose caller has just read the clock.
-    fn ask(&self, key: &Key, message: Message<S>, now: BootTime) -> Result<(), Undelivered<S>>;
+    fn ask(&self, key: &Key, message: Message, now: BootTime) -> Result<(), Undelivered>;
     /// A call that was made at `since` is delivered and has no answer yet. Its turn may have held the caller up.
     fn note_delivery(&self, method: MethodId, since: BootTime);
     /// As `deliver`, for a local tell.
-    fn tell(&self, key: &Key, message: Message<S>) -> Result<(), Undelivered<S>>;
+    fn tell(&self, key: &Key, message: Message) -> Result<(), Undelivered>;
     fn blocker(&self, key: &Key) -> Option<Blocker>;
 }
 
 /// What the references to one service share: the type, and its host on this node. The alignment keeps the reference
 /// counts of two stripes out of one cache line.
 #[repr(align(128))]
-pub(crate) struct Binding<S: Hosted> {
+pub(crate) struct Binding {
     pub(crate) deps: Arc<Deps>,
     /// `None` where this node hosts none.
-    pub(crate) host: Option<Arc<dyn Deliver<S>>>,
+    pub(crate) host: Option<Arc<dyn Deliver>>,
     pub(crate) ty: Result<GrainType, ErrorKind>,
+    pub(crate) service: &'static ServiceTable,
 }
 
-impl<S: Hosted> Binding<S> {
+impl Binding {
     /// The binding of a service that is not hosted here.
-    pub(crate) fn foreign(deps: &Arc<Deps>) -> Self {
-        Self { deps: deps.clone(), host: None, ty: GrainType::of_service(S::NAME) }
+    fn foreign(deps: &Arc<Deps>, service: &'static ServiceTable) -> Self {
+        Self { deps: deps.clone(), host: None, ty: GrainType::of_service(service.name), service }
     }
 }
 
 impl Deps {
     /// The binding of a service, hosted here or not.
-    pub(crate) fn binding<S: Hosted>(self: &Arc<Self>) -> Arc<Binding<S>> {
+    pub(crate) fn binding(self: &Arc<Self>, service: &'static ServiceTable) -> Arc<Binding> {
         match self.bindings.get().and_then(|bindings| bindings[stripe()].upgrade()) {
-            Some(bindings) => bindings.get_or(|| Binding::foreign(self)),
+            Some(bindings) => self.binding_in(&bindings, service),
             // The runtime has ended, or has not begun.
-            None => Arc::new(Binding::foreign(self)),
+            None => Arc::new(Binding::foreign(self, service)),
         }
+    }
+
+    /// As `binding`, for a caller that has its stripe's `bindings` at hand.
+    #[inline(always)]
+    pub(crate) fn binding_in(
+        self: &Arc<Self>,
+        bindings: &Bindings,
+        service: &'static ServiceTable,
+    ) -> Arc<Binding> {
+        bindings.get_or(service.id, || Binding::foreign(self, service))
     }
 }

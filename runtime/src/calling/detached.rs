@@ -13,7 +13,7 @@ use millet_core::{
 };
 
 use super::{
-    message::with_entry,
+    header::with_entry,
     origin::{Fence, Gate},
 };
 use crate::deps::Deps;

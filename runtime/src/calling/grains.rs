@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millet_core::callee::{Addressable, IntoKey};
 
+use super::{any_ref::AnyRef, erased::ServiceTable};
 use crate::{GrainRef, Hosted, deps::Deps};
 
 /// Makes references to the cluster's grains. Cheap to clone; it does not keep its node running.
@@ -16,6 +17,7 @@ impl Grains {
         &self,
         key: impl IntoKey<S>,
     ) -> <S::Interface as Hosted>::Ref {
-        GrainRef::<S::Interface>::of(self.0.binding(), key.into_key(), None).into()
+        let binding = self.0.binding(ServiceTable::of::<S::Interface>());
+        GrainRef::<S::Interface>::of(AnyRef::new(binding, key.into_key(), None)).into()
     }
 }

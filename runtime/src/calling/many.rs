@@ -1,14 +1,14 @@
 //! One call to many grains: a list of them, all of a type, or those on nodes with certain labels.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, marker::PhantomData, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use millet_core::{
-    BootTime, CallError, ErrorKind, GrainId, Key, NodeId, PlatformError, labels, limits, pool,
+    BootTime, BoxFuture, CallError, ErrorKind, GrainId, Key, NodeId, PlatformError, labels, limits, pool,
 };
 use millet_directory::NodeCall;
 
-use super::{binding::Binding, origin::Origin};
+use super::{any_ref::AnyRef, binding::Binding, origin::Origin};
 use crate::{GrainRef, Hosted};
 
 /// Which grains of a type a call goes to.
@@ -58,20 +58,20 @@ pub struct Replies<T> {
 /// Many grains of service `S`; see [`Ctx::many`](crate::Ctx::many).
 #[must_use = "nothing is called before `each`"]
 pub struct Many<S: Hosted> {
-    binding: Arc<Binding<S>>,
-    origin: Option<Arc<Origin>>,
-    to: To,
-    limit: Duration,
+    any: AnyMany,
+    _service: PhantomData<fn() -> S>,
 }
 
 impl<S: Hosted> Many<S> {
-    pub(crate) fn new(binding: Arc<Binding<S>>, to: To, origin: Option<Arc<Origin>>) -> Self {
-        Self { binding, origin, to, limit: limits::DEFAULT_DEADLINE }
+    /// `binding` is that of `S`.
+    pub(crate) fn new(binding: Arc<Binding>, to: To, origin: Option<Arc<Origin>>) -> Self {
+        Self { any: AnyMany { binding, origin, to, limit: limits::DEFAULT_DEADLINE }, _service: PhantomData }
     }
 
     /// All calls together end after `limit`; as [`GrainRef::with_deadline`].
-    pub fn with_deadline(self, limit: Duration) -> Self {
-        Self { limit: limit.min(limits::MAX_DEADLINE), ..self }
+    pub fn with_deadline(mut self, limit: Duration) -> Self {
+        self.any.limit = limit.min(limits::MAX_DEADLINE);
+        self
     }
 
     /// Runs `call` with a reference to each grain, [`limits::TARGETS_AT_ONCE`] at a time, and collects the results.
@@ -85,31 +85,61 @@ impl<S: Hosted> Many<S> {
         self,
         call: impl Fn(S::Ref) -> F,
     ) -> Result<Replies<F::Output>, PlatformError> {
-        let own = self.binding.deps.clock.boottime().after(self.limit);
-        let until = self.origin.as_ref().map_or(own, |origin| own.min(origin.deadline));
-        let (keys, unasked) = match &self.to.0 {
-            Targets::Keys(keys) => (keys.clone(), Vec::new()),
-            Targets::ActiveOn(selector) => self.active_on(selector, until).await?,
-        };
-        if keys.len() > limits::TARGETS {
-            return Err(too_many());
-        }
-        let is_listed = matches!(self.to.0, Targets::ActiveOn(_));
-        let pool_type =
-            self.binding.ty.as_ref().ok().filter(|ty| is_listed && self.binding.deps.owners.is_pool(ty));
+        let Listed { keys, unasked, until, are_workers } = self.any.list().await?;
         let one = |(at, key): (usize, Key)| {
-            let mut grain = GrainRef::new(self.binding.clone(), key.clone(), self.origin.clone()).apart();
-            if let Some(ty) = pool_type {
-                grain =
-                    grain.with_context(pool::WORKER_ENTRY, GrainId::new(ty.clone(), key.clone()).to_string());
-            }
-            let result = call(grain.with_deadline(self.left(until)).into());
+            let result = call(GrainRef::of(self.any.reference(&key, until, are_workers)).into());
             async move { (at, (key, result.await)) }
         };
         let calls = stream::iter(keys.into_iter().enumerate()).map(one);
         let mut each: Vec<_> = calls.buffer_unordered(limits::TARGETS_AT_ONCE).collect().await;
         each.sort_unstable_by_key(|(at, _)| *at);
         Ok(Replies { each: each.into_iter().map(|(_, reply)| reply).collect(), unasked })
+    }
+}
+
+/// A [`Many`] without the type of its service.
+struct AnyMany {
+    binding: Arc<Binding>,
+    origin: Option<Arc<Origin>>,
+    to: To,
+    limit: Duration,
+}
+
+/// The grains to call.
+struct Listed {
+    keys: Vec<Key>,
+    unasked: Vec<(NodeId, PlatformError)>,
+    /// The deadline of all calls.
+    until: BootTime,
+    /// The keys are those of a pool's workers.
+    are_workers: bool,
+}
+
+impl AnyMany {
+    fn list(&self) -> BoxFuture<'_, Result<Listed, PlatformError>> {
+        Box::pin(async move {
+            let own = self.binding.deps.clock.boottime().after(self.limit);
+            let until = self.origin.as_ref().map_or(own, |origin| own.min(origin.deadline));
+            let (keys, unasked) = match &self.to.0 {
+                Targets::Keys(keys) => (keys.clone(), Vec::new()),
+                Targets::ActiveOn(selector) => self.active_on(selector, until).await?,
+            };
+            if keys.len() > limits::TARGETS {
+                return Err(too_many());
+            }
+            let are_workers = matches!(self.to.0, Targets::ActiveOn(_))
+                && self.binding.ty.as_ref().is_ok_and(|ty| self.binding.deps.owners.is_pool(ty));
+            Ok(Listed { keys, unasked, until, are_workers })
+        })
+    }
+
+    fn reference(&self, key: &Key, until: BootTime, is_worker: bool) -> AnyRef {
+        let mut grain = AnyRef::new(self.binding.clone(), Ok(key.clone()), self.origin.clone()).apart();
+        if let Some(ty) = self.binding.ty.as_ref().ok().filter(|_| is_worker) {
+            let worker = GrainId::new(ty.clone(), key.clone());
+            grain = grain.with_context(pool::WORKER_ENTRY.into(), worker.to_string());
+        }
+        grain.with_deadline(self.left(until))
     }
 
     /// Asks every host for its keys. They have half of the time, so that one that is silent leaves the others some.

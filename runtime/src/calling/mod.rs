@@ -1,7 +1,8 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
-//! `refs` sends a `message` through a `binding`, `wait` waits for its `reply` or `wire_reply`, and `slot` packs its arguments. `origin`
-//! is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
+//! `refs` has the typed reference, whose messages and results travel `erased`. `any_ref` sends a `message` with its `header`
+//! through a `binding`, `wait` waits for its `reply` or `wire_reply`, and `slot` packs its arguments.
+//! `origin` is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
 //! outside a turn, `many` calls several grains at once, `routed` finds the key in the arguments, and `rings` finds calls
 //! that wait for each other. `retrying` sends a call again, and `grains` makes references outside of any grain.
 //!
@@ -9,9 +10,12 @@
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
 //! `impl<G: PlayerGrain> Dispatch<G> for Player`. Generated code is minimal and calls ordinary functions.
 
+pub(crate) mod any_ref;
 pub(crate) mod binding;
 pub(crate) mod detached;
+pub(crate) mod erased;
 pub(crate) mod grains;
+pub(crate) mod header;
 pub(crate) mod many;
 pub(crate) mod message;
 pub(crate) mod origin;

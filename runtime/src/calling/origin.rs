@@ -17,7 +17,7 @@ use millet_core::{
     BootTime, BoxFuture, Epoch, ErrorKind, GrainId, PlatformError, Ran, RequestId, Sender, SessionId,
 };
 
-use super::message::Trail;
+use super::header::Trail;
 use crate::checks::LeaseStatus;
 
 /// The error for a call that meets a frozen session.
@@ -26,7 +26,7 @@ pub(crate) fn frozen() -> ErrorKind {
     ErrorKind::Unavailable { what: "this node's session is frozen".into() }
 }
 
-/// An activation without its type. Outputs that have left their turn are checked against its lease.
+/// An activation, as this folder sees it. Outputs that have left their turn are checked against its lease.
 pub(crate) trait Fence: Send + Sync {
     fn now(&self) -> LeaseStatus;
     /// Whether an output may leave at once: the lease is valid, and there is no gate.

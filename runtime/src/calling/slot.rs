@@ -1,5 +1,5 @@
-//! How a message carries its arguments: inline when small, boxed above [`SLOT_BYTES`]. Every slot of a
-//! mailbox is as large as the largest message of its service.
+//! How a message carries its arguments: inline when small, boxed above [`SLOT_BYTES`]. Every message of
+//! a service is as large as its largest.
 
 /// Arguments larger than this are boxed, in bytes.
 pub const SLOT_BYTES: usize = 128;

@@ -1,17 +1,16 @@
 //! What a grain sees while it is made: its key, its states, the process's resources.
 
-use std::{
-    any::{Any, TypeId},
-    marker::PhantomData,
-    sync::Arc,
-};
+use std::{marker::PhantomData, sync::Arc};
 
 use millet_core::Key;
 
-use super::layout::Layout;
 use crate::{
-    Grain, PagedTable, Persistent, Placement, RowKey, RowValue, Storable, Table,
-    activation::{host::Host, slots::Slot},
+    Grain, PagedTable, Persistent, RowKey, RowValue, Storable, Table,
+    activation::{
+        layout::Layout,
+        slots::Slot,
+        source::{Source, find_resource},
+    },
 };
 
 /// What [`Grain::create`] works with.
@@ -23,14 +22,6 @@ pub struct Create<'a, G: Grain> {
     /// The stored name of the next state.
     former_name: Option<&'static str>,
     _grain: PhantomData<fn() -> G>,
-}
-
-/// Where slots and resources come from.
-pub(crate) trait Source: Sync {
-    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String>;
-    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String>;
-    /// Hears the types of the slot that is asked for next.
-    fn note(&self, _: Layout) {}
 }
 
 /// The unwind payload with which `Create` aborts, without a panic message. Callers get `ActivateFailed`.
@@ -180,49 +171,4 @@ fn with_tables(store: &str, slot: Arc<Slot>) -> Arc<Slot> {
 
 fn refuse(why: String) -> ! {
     std::panic::resume_unwind(Box::new(CannotCreate(why)))
-}
-
-pub(crate) fn find_resource<T: Send + Sync + 'static>(source: &dyn Source) -> Result<Arc<T>, String> {
-    let name = std::any::type_name::<T>();
-    let found = source.resource(TypeId::of::<T>(), name)?;
-    found.downcast().map_err(|_| format!("the resource under {name} is of another type"))
-}
-
-impl<G: Grain> Source for Host<G> {
-    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
-        if let Placement::Pool(_) = self.options.placement {
-            return Err(format!(
-                "the workers of a pool have no state; remove state {name:?}, or make the type leased"
-            ));
-        }
-        let mut slots = self.slots.lock();
-        if let Some((_, slot)) = slots.iter().find(|(s, slot)| s == store && slot.name == name) {
-            return Ok(slot.clone());
-        }
-        let found = self.deps.stores.get(store).ok_or_else(|| {
-            let mut known: Vec<_> = self.deps.stores.keys().map(String::as_str).collect();
-            known.sort_unstable();
-            format!(
-                "no state store {store:?} for state {name:?}; known: {}; add it with `.store({store:?}, …)`",
-                known.join(", ")
-            )
-        })?;
-        if self.options.history.is_some()
-            && !self.deps.commits.store().is_ok_and(|own| Arc::ptr_eq(own, found))
-        {
-            return Err(format!(
-                "a type with history keeps all states in the store \"default\"; declare {name:?} there"
-            ));
-        }
-        let slot = Slot::new(name, found.clone());
-        slot.count_in(self.deps.commits.drops());
-        slots.push((store.to_owned(), slot.clone()));
-        Ok(slot)
-    }
-
-    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String> {
-        let found = self.deps.resources.get(&ty).cloned();
-        found
-            .ok_or_else(|| format!("no resource of type {name}; give one to the builder with `.resource(…)`"))
-    }
 }

@@ -1,34 +1,39 @@
-//! The end of a turn, as generated code calls it: save, check that the output may leave, reply.
+//! The end of a turn: save, check that the output may leave, reply. Generated code comes here through `complete`.
 
 use std::{
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
 };
 
-use crate::hooks::{End, run::HookedTurn};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::fields::Owner as _;
 use millet_commit::{Cause, Commits};
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome,
-    PlatformError, Sender, marks::Marks, passed,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, PlatformError,
+    Sender, passed,
 };
 
 use crate::{
-    Ctx, Grain, Reply,
-    activation::{Activation, flags::Flag, panics::run_caught},
-    calling::message::Header,
+    activation::{
+        Activation,
+        any_ctx::{AnyCtx, Note},
+        any_grain::AnyGrain,
+        flags::Flag,
+        panics::run_caught,
+    },
+    calling::{
+        erased::{Answer, AnyResult, MethodTable},
+        header::Header,
+        reply::AnyReply,
+    },
     checks::LeaseStatus,
-    grain::ctx::Note,
+    hooks::End,
     metrics::pace::LONG,
     state::saving,
     tasks::DEPTH,
     unwind::caught_now,
 };
-
-type Answer<M> = Result<<M as Method>::Res, CallError<<M as Method>::Error>>;
 
 /// The end of a turn. Ready at once if nothing needs saving and the lease is valid.
 #[must_use = "the turn ends when this has ended"]
@@ -43,78 +48,94 @@ impl Future for Ending<'_> {
     }
 }
 
-impl<G: Grain> Ctx<G> {
-    /// Ends an exclusive turn: saves what it changed, checks that its output may leave, replies. Called by
-    /// generated code, which waits for the result.
-    ///
-    /// Cancel safety: runs inside the turn, which is never dropped half-way.
-    #[inline]
-    pub fn complete<'a, M: Method>(
-        &'a self,
-        g: &'a mut G,
-        reply: Reply<M>,
-        result: Result<M::Res, M::Error>,
-    ) -> Ending<'a> {
-        if !self.act.flags.is_plain() || saving::is_dirty(g) {
-            return Ending(Some(Box::pin(self.save_and_reply(g, reply, result.map_err(CallError::App)))));
-        }
-        self.reply(reply, result.map_err(CallError::App))
-    }
+/// A reply, and the method whose answer it takes.
+pub(super) struct Replying {
+    pub(super) to: AnyReply,
+    pub(super) method: &'static MethodTable,
+}
 
-    /// As [`complete`](Self::complete), for a method that may pass on an error of the platform.
-    ///
-    /// Cancel safety: the same.
-    pub fn complete_passing<'a, M: Method>(
+impl Replying {
+    #[inline(always)]
+    fn send(self, answer: Answer) {
+        self.to.send(self.method, answer);
+    }
+}
+
+impl AnyCtx {
+    /// Ends an exclusive turn. `is_dirty`: it has something to save.
+    pub(super) fn complete<'a>(
         &'a self,
-        g: &'a mut G,
-        reply: Reply<M>,
-        answer: Answer<M>,
+        g: &'a mut dyn AnyGrain,
+        is_dirty: bool,
+        reply: Replying,
+        answer: Answer,
     ) -> Ending<'a> {
-        let is_dirty = saving::is_dirty(g);
-        let answer = self.as_heard::<M>(answer, is_dirty);
+        let answer = self.as_heard(answer, is_dirty);
         if !self.act.flags.is_plain() || is_dirty {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, answer))));
         }
         self.reply(reply, answer)
     }
 
-    /// As [`complete_shared`](Self::complete_shared), for a method that may pass on an error of the platform.
-    pub fn complete_shared_passing<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
-        self.reply_when_stored(reply, self.as_heard::<M>(answer, false))
+    /// Ends a shared turn.
+    pub(super) fn complete_shared(&self, reply: Replying, answer: Answer) -> Ending<'_> {
+        self.reply_when_stored(reply, self.as_heard(answer, false))
     }
 
-    fn as_heard<M: Method>(&self, answer: Answer<M>, is_dirty: bool) -> Answer<M> {
-        let Err(CallError::Platform(error)) = answer else { return answer };
-        if self.act.commits().is_some_and(|commits| commits.scope().is_some()) {
-            return Err(error.into());
+    /// Notes that the method has failed, although its answer is a value.
+    pub(super) fn note_err(&self, reply: AnyReply) -> AnyReply {
+        self.note(Note::Failed);
+        if self.is_stored_work() { reply.into_failing() } else { reply }
+    }
+
+    /// Gives the call of a marked method to `millet-commit`.
+    pub(super) fn hand_over(&self, args: Result<Bytes, ErrorKind>, reply: Replying) {
+        match args {
+            Ok(args) => self.hand_over_encoded(args, reply),
+            Err(kind) => self.answer(reply, Err(self.error(kind))),
         }
-        let heard = passed::as_heard(error, &self.grain(), is_dirty || self.has_acted());
+    }
+
+    /// What the caller hears of an answer. Only an error of the platform that the method passes on is changed.
+    #[inline(always)]
+    fn as_heard(&self, answer: Answer, is_dirty: bool) -> Answer {
+        let Err(CallError::Platform(error)) = answer else { return answer };
+        Err(self.passed_on(error, is_dirty).into())
+    }
+
+    #[cold]
+    fn passed_on(&self, error: PlatformError, is_dirty: bool) -> PlatformError {
+        if self.in_transaction() {
+            return error;
+        }
+        let heard = passed::as_heard(error, &self.act.id(), is_dirty || self.has_acted());
         match (heard.kind(), self.running().filter(|running| running.is_of_stored_work())) {
             (ErrorKind::Unknown { why }, Some(running)) if self.lent_for != Some(Cause::Message) => {
                 let error =
                     PlatformError::new(ErrorKind::Unknown { why: running.fault().named_in(why.clone()) });
-                Err(error.at(heard.grain().unwrap_or(&self.grain())).into())
+                error.at(heard.grain().unwrap_or(&self.act.id()))
             }
-            _ => Err(heard.into()),
+            _ => heard,
         }
     }
 
-    async fn save_and_reply<M: Method>(&self, g: &mut G, reply: Reply<M>, answer: Answer<M>) {
+    async fn save_and_reply(&self, g: &mut dyn AnyGrain, reply: Replying, answer: Answer) {
+        let method = reply.method;
         if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
             return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
         }
         if self.is_lent() {
-            self.stopwatch(M::INFO.id)(&self.act);
+            self.stopwatch(method.info.id)(&self.act);
             // An error of the platform is counted where the call was handed over.
             return reply.send(answer.map_err(|error| match error {
-                CallError::App(_) => self.counted::<M>(error),
+                CallError::App(_) => self.counted(method, error),
                 CallError::Platform(_) => error,
             }));
         }
         let is_discarded = self.has(Note::SendFailed) && (answer.is_err() || self.has(Note::Failed));
         if !is_discarded {
-            self.note_cause(g, M::INFO.name);
+            self.note_cause(g, method.info.name);
         }
         if is_discarded {
             Box::pin(saving::discard_turn(&self.act, g)).await;
@@ -129,26 +150,16 @@ impl<G: Grain> Ctx<G> {
         self.reply_when_stored(reply, answer).await;
     }
 
-    /// Ends a shared turn: checks that its output may leave, replies. Called by generated code, which waits
-    /// for the result.
     #[inline(always)]
-    pub fn complete_shared<M: Method>(
-        &self,
-        reply: Reply<M>,
-        result: Result<M::Res, M::Error>,
-    ) -> Ending<'_> {
-        self.reply_when_stored(reply, result.map_err(CallError::App))
-    }
-
-    #[inline(always)]
-    fn reply_when_stored<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
+    fn reply_when_stored(&self, reply: Replying, answer: Answer) -> Ending<'_> {
         match self.act.commits().filter(|commits| commits.holds_outputs()) {
             None => self.reply(reply, answer),
             Some(commits) => {
-                let answer = answer.map_err(|error| self.counted::<M>(error));
+                let method = reply.method;
+                let answer = answer.map_err(|error| self.counted(method, error));
                 self.hold(
                     &commits,
-                    &M::INFO,
+                    &method.info,
                     End::of(&answer),
                     Box::new(|error| reply.send(error.map_or(answer, |error| Err(error.into())))),
                 )
@@ -184,7 +195,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// Records the latency of this call, if it is timed, when it is answered.
-    fn stopwatch(&self, method: MethodId) -> impl FnOnce(&Activation<G>) + Send + use<G> {
+    fn stopwatch(&self, method: MethodId) -> impl FnOnce(&Activation) + Send + use<> {
         let (waited, sent) = (self.header.waited.read(), self.header.sent);
         move |act| {
             let took = act.now().since(sent);
@@ -195,40 +206,12 @@ impl<G: Grain> Ctx<G> {
         }
     }
 
-    /// Whether a `#[transaction]` or `#[once]` method may run in this turn. If not, generated code calls `hand_over`.
-    #[doc(hidden)]
-    pub fn is_lent(&self) -> bool {
-        self.lent_for.is_some()
-    }
-
-    /// Whether the turn is that of a message or of a reminder.
-    pub(crate) fn is_stored_work(&self) -> bool {
-        self.lent_for == Some(Cause::Message) || self.is_repeated()
-    }
-
-    /// The method's answer is an `Err` that its callers get as a value, because its type is an alias. Inboxes and
-    /// reminders get it as an error.
-    #[doc(hidden)]
-    pub fn note_err<M: Method>(&self, reply: Reply<M>) -> Reply<M> {
-        self.note(Note::Failed);
-        if self.is_stored_work() { reply.into_failing() } else { reply }
-    }
-
-    /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.
-    #[doc(hidden)]
-    pub fn hand_over<M: Method>(&self, args: M::Args, reply: Reply<M>) {
-        match M::encode_args(&args) {
-            Ok(args) => {
-                self.hand_over_encoded(M::INFO.id, args, Box::new(|outcome| reply.send_encoded(outcome)))
-            }
-            Err(kind) => self.answer(reply, Err(self.error(kind))),
-        }
-    }
-
-    fn hand_over_encoded(&self, method: MethodId, args: Bytes, reply: Box<dyn FnOnce(Outcome) + Send>) {
+    fn hand_over_encoded(&self, args: Bytes, reply: Replying) {
+        let method = reply.method.info.id;
         let Header { request, deadline, one_way, is_routed, ref trail, .. } = self.header;
         let (chain, context) = (trail.chain().clone(), trail.wire_context());
-        let (target, sender) = (self.grain(), Some(Sender { session: self.session(), epoch: None }));
+        let (target, sender) =
+            (self.act.id(), Some(Sender { session: self.lease().session.id(), epoch: None }));
         let call = Envelope {
             target,
             method,
@@ -241,8 +224,11 @@ impl<G: Grain> Ctx<G> {
             one_way: false,
             context,
         };
-        let outcome =
-            self.act.active().take_over_from(call, Marks::of::<G::Service>(method), is_routed && !one_way);
+        let outcome = self.act.active().take_over_from(
+            call,
+            self.act.host.grain.service.marks_of(method),
+            is_routed && !one_way,
+        );
         let (act, timer, hooked) = (self.act.clone(), self.stopwatch(method), self.hooked().cloned());
         let answer = outcome.map(move |outcome| {
             timer(&act);
@@ -254,7 +240,7 @@ impl<G: Grain> Ctx<G> {
             }
             match outcome {
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
-                outcome => reply(outcome.map_err(|error| error.at(&act.id()))),
+                outcome => reply.to.send_encoded(reply.method, outcome.map_err(|error| error.at(&act.id()))),
             }
             hooked.inspect(|turn| turn.end(&end));
         });
@@ -262,9 +248,10 @@ impl<G: Grain> Ctx<G> {
     }
 
     #[inline(always)]
-    fn reply<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
+    fn reply(&self, reply: Replying, answer: Answer) -> Ending<'_> {
         if self.leaves_at_once(&reply) {
-            reply.send(answer.map_err(|error| self.counted::<M>(error)));
+            let method = reply.method;
+            reply.send(answer.map_err(|error| self.counted(method, error)));
             return Ending(None);
         }
         Ending(Some(Box::pin(self.wait_and_reply(reply, answer))))
@@ -273,14 +260,14 @@ impl<G: Grain> Ctx<G> {
     /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
     /// turn is timed. A turn with hooks ends in `wait_and_reply`.
     #[inline(always)]
-    fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
+    fn leaves_at_once(&self, reply: &Replying) -> bool {
         let is_timed = self.header.waited.read().is_some();
-        if !is_timed && reply.is_to_nobody() {
+        if !is_timed && reply.to.is_to_nobody() {
             return true;
         }
         let now = self.act.host.deps.clock.boottime();
         if is_timed || now > self.header.sent.after(LONG) {
-            self.note_time(&M::INFO, now);
+            self.note_time(&reply.method.info, now);
             if is_timed && self.act.host.hooks.is_some() {
                 return false;
             }
@@ -305,7 +292,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
-    async fn wait_and_reply<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) {
+    async fn wait_and_reply(&self, reply: Replying, answer: Answer) {
         let answer = if self.act.may_leave(self.header.deadline).await {
             answer
         } else {
@@ -315,8 +302,8 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// Replies, and then tells the hooks: no code of theirs runs between the exit check and the reply.
-    fn answer<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) {
-        let answer = answer.map_err(|error| self.counted::<M>(error));
+    fn answer(&self, reply: Replying, answer: Answer) {
+        let answer = answer.map_err(|error| self.counted(reply.method, error));
         let Some(turn) = self.hooked() else { return reply.send(answer) };
         let end = End::of(&answer);
         reply.send(answer);
@@ -326,9 +313,9 @@ impl<G: Grain> Ctx<G> {
     /// Counts the error of a turn. It takes the error by value, so that a result need not be put in memory for it.
     #[cold]
     #[inline(never)]
-    fn counted<M: Method>(&self, error: CallError<M::Error>) -> CallError<M::Error> {
-        self.act.host.meter.note_error(&self.act.key, M::INFO.id, &|| match &error {
-            CallError::App(own) => caught_now(|| M::error_text(own))
+    fn counted(&self, method: &MethodTable, error: CallError<AnyResult>) -> CallError<AnyResult> {
+        self.act.host.meter.note_error(&self.act.key, method.info.id, &|| match &error {
+            CallError::App(own) => caught_now(|| (method.error_text)(own))
                 .ok()
                 .flatten()
                 .unwrap_or_else(|| "the method's own error".into()),
@@ -337,11 +324,7 @@ impl<G: Grain> Ctx<G> {
         error
     }
 
-    pub(crate) fn hooked(&self) -> Option<&Arc<HookedTurn>> {
-        self.header.trail.hooked()
-    }
-
-    fn error<E>(&self, kind: ErrorKind) -> CallError<E> {
+    fn error(&self, kind: ErrorKind) -> CallError<AnyResult> {
         CallError::Platform(PlatformError::new(kind).at(&self.act.id()))
     }
 }

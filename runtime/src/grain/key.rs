@@ -8,7 +8,7 @@ use crate::Grain;
 impl<G: Grain> Ctx<G> {
     /// The grain's key.
     pub fn key(&self) -> &Key {
-        &self.act.key
+        &self.any.act.key
     }
 
     /// The key of a grain with `key = int`.
@@ -23,7 +23,7 @@ impl<G: Grain> Ctx<G> {
         }
         match self.key() {
             Key::Int(key) => *key,
-            Key::Text(_) => panic!("{} has text keys; use `text_key`", self.act.host.ty),
+            Key::Text(_) => panic!("{} has text keys; use `text_key`", self.any.act.host.ty),
         }
     }
 
@@ -39,7 +39,7 @@ impl<G: Grain> Ctx<G> {
         }
         match self.key() {
             Key::Text(key) => key,
-            Key::Int(_) => panic!("{} has integer keys; use `int_key`", self.act.host.ty),
+            Key::Int(_) => panic!("{} has integer keys; use `int_key`", self.any.act.host.ty),
         }
     }
 }

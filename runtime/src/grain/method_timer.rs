@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{ErrorKind, Method, MethodId, PlatformError};
+use millet_core::{Method, MethodId, PlatformError};
 
-use super::{ctx::Fire, timer::TimerHandle};
+use super::timer::TimerHandle;
 use crate::{
-    Ctx, Dispatch as _, Grain, Hosted as _, WireReply,
-    activation::{Activation, cold::TimerCall},
+    Ctx, Grain,
+    activation::{Activation, any_grain::Fire, cold::TimerCall},
 };
 
 impl<G: Grain> Ctx<G> {
@@ -25,41 +25,35 @@ impl<G: Grain> Ctx<G> {
     ) -> Result<TimerHandle, PlatformError> {
         let args = M::encode_args(&args)?;
         let call = TimerCall { name: name.to_owned(), method: M::INFO.id.0, args };
-        self.note_lasting("a timer")?;
-        Ok(set(self.activation(), call, after, every))
+        self.any.note_lasting("a timer")?;
+        Ok(set(&self.any.act, call, after, every))
     }
 
     /// The method timer of this name, if it will fire again. Handles do not migrate; this finds the timer on the new node.
     pub fn find_timer(&self, name: &str) -> Option<TimerHandle> {
-        find(self.activation(), name)
+        find(&self.any.act, name)
     }
 }
 
-fn find<G: Grain>(act: &Arc<Activation<G>>, name: &str) -> Option<TimerHandle> {
+fn find(act: &Arc<Activation>, name: &str) -> Option<TimerHandle> {
     act.timer_named(name).map(|id| TimerHandle::of(act, Some(id)))
 }
 
-pub(crate) fn set<G: Grain>(
-    act: &Arc<Activation<G>>,
+pub(crate) fn set(
+    act: &Arc<Activation>,
     call: TimerCall,
     after: Duration,
     every: Option<Duration>,
 ) -> TimerHandle {
     find(act, &call.name).into_iter().for_each(TimerHandle::cancel);
     let (method, args) = (MethodId(call.method), call.args.clone());
-    let fire: Fire<G> = Box::new(move |g, ctx| match message::<G>(method, args.clone()) {
-        Ok(msg) => Box::pin(G::Service::write(g, ctx, msg)),
-        Err(error) => {
-            tracing::error!(grain = %ctx.grain(), %error, "a method timer's arguments cannot be read");
-            Box::pin(std::future::ready(()))
-        }
-    });
+    let fire: Fire =
+        Box::new(move |g, ctx| match ctx.act.host.grain.service.decode_tell(method, args.clone()) {
+            Ok(mut msg) => Box::pin(g.write(ctx, &mut msg)),
+            Err(error) => {
+                tracing::error!(grain = %ctx.act.id(), %error, "a method timer's arguments cannot be read");
+                Box::pin(std::future::ready(()))
+            }
+        });
     TimerHandle::of(act, act.add_timer(after, every, fire, Some(Box::new(call))))
-}
-
-pub(crate) fn message<G: Grain>(
-    method: MethodId,
-    args: bytes::Bytes,
-) -> Result<<G::Service as crate::Hosted>::Msg, ErrorKind> {
-    G::Service::decode(method, args, WireReply::nobody()).map_err(|(kind, _)| kind)
 }

@@ -1,18 +1,20 @@
-//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`), the `ending` of a turn,
-//! its `send`s and early `save`s, the handle of a `timer`,
-//! `method_timer`s, the `memory` that migrates, and the `exclusive` wrapper.
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`), how to `complete` a turn
+//! and its `ending`,
+//! its `send`s and early `save`s, what it can `spawn`, the handle of a `timer`, `method_timer`s, and the `exclusive` wrapper.
+//! `erase` hides a grain's type from the rest of the runtime.
 
+mod complete;
 pub(crate) mod create;
 pub(crate) mod ctx;
 pub(crate) mod ending;
+mod erase;
 pub(crate) mod exclusive;
 mod key;
-pub(crate) mod layout;
-pub(crate) mod memory;
 pub(crate) mod method_timer;
 pub(crate) mod place;
 mod save;
 pub(crate) mod send;
+mod spawn;
 pub(crate) mod timer;
 mod upgrade;
 
@@ -22,7 +24,7 @@ use crate::{
     Create, Ctx, PackedMemory,
     activation::options::{EndReason, GrainOptions},
     calling::Hosted,
-    state::{Stateful, persistent::Persist},
+    state::persistent::Persist,
 };
 
 /// Runs messages on a grain. Generated as `impl<G: PlayerGrain> Dispatch<G> for Player`, which the
@@ -73,7 +75,7 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// Runs once after the state is loaded, before the first turn. An error goes to every waiting
     /// caller as `ActivateFailed`, and the next try waits (1 s, doubling up to 30 s).
     fn activate(&mut self, ctx: &Ctx<Self>) -> impl Future<Output = Result<(), String>> + Send {
-        ctx.activation().host.note_empty_activate();
+        ctx.any.act.host.note_empty_activate();
         async { Ok(()) }
     }
 
@@ -91,11 +93,5 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// Unpacks them on the new node, before `activate`. After an error or a panic the grain is made anew without them.
     fn unpack_memory(&mut self, _memory: &PackedMemory) -> Result<(), String> {
         Ok(())
-    }
-}
-
-impl<G: Grain> Stateful for G {
-    fn visit_states(&mut self, states: &mut Persist<'_>) {
-        self.persist(states);
     }
 }

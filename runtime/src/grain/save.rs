@@ -4,10 +4,11 @@ use millet_commit::{
     fields::{field::Fields, staging::Due},
     history::Cause,
 };
-use millet_core::PlatformError;
+use millet_core::{BoxFuture, PlatformError};
 
 use crate::{
     Ctx, Grain, Persistent, Storable,
+    activation::{any_ctx::AnyCtx, any_grain::AnyGrain},
     state::saving::{fields, has_sent, save_now, staged},
 };
 
@@ -21,16 +22,7 @@ impl<T: Storable> Persistent<T> {
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
         self.join_commit();
-        if ctx.is_lent() || has_sent(&ctx.act) {
-            return Ok(());
-        }
-        ctx.note_act();
-        staged(&*ctx.act).await?;
-        if ctx.act.has_history() {
-            ctx.note_cause_in(&mut |see| see(self), ctx.act.does());
-        }
-        let saved = save_now(&ctx.act, &mut |see| see(self), Due::Through, ctx.deadline()).await;
-        saved.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
+        ctx.any.save_early(&mut |see| see(self)).await
     }
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
@@ -40,10 +32,27 @@ impl<T: Storable> Persistent<T> {
     }
 }
 
-impl<G: Grain> Ctx<G> {
+impl AnyCtx {
+    /// Saves a state that has joined the turn's commit, unless the turn has only one.
+    fn save_early<'a>(&'a self, state: Fields<'a>) -> BoxFuture<'a, Result<(), PlatformError>> {
+        Box::pin(async move {
+            let act = &self.act;
+            if self.is_lent() || has_sent(act) {
+                return Ok(());
+            }
+            self.note_act();
+            staged(&**act).await?;
+            if act.has_history() {
+                self.note_cause_in(state, act.does());
+            }
+            let saved = save_now(act, state, Due::Through, self.header.deadline).await;
+            saved.map_err(|kind| PlatformError::new(kind).at(&act.id()))
+        })
+    }
+
     /// This turn ends. If the type has history, `method` is the cause of what it has changed.
     #[inline]
-    pub(crate) fn note_cause(&self, g: &mut G, method: &str) {
+    pub(crate) fn note_cause(&self, g: &mut dyn AnyGrain, method: &str) {
         if self.act.has_history() {
             self.note_cause_in(&mut fields(g), method);
         }

@@ -13,8 +13,11 @@ use millet_core::{
     store::MessageId,
 };
 
-use super::ctx::Note;
-use crate::{Ctx, Grain, Hosted, calling::rings::millis};
+use crate::{
+    Ctx, Grain, Hosted,
+    activation::any_ctx::{AnyCtx, Note},
+    calling::{erased::ServiceTable, rings::millis},
+};
 
 /// A service that takes sends. Generated code implements it.
 pub trait Receiver: Hosted {
@@ -24,15 +27,14 @@ pub trait Receiver: Hosted {
 
 /// Sends of one turn to one grain: what generated senders wrap.
 pub struct Sending<'a, S> {
-    turn: &'a (dyn Turn + 'a),
-    to: Result<GrainId, ErrorKind>,
-    due_ms: u64,
+    any: AnySending<'a>,
     _service: PhantomData<S>,
 }
 
-trait Turn: Sync {
-    fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind>;
-    fn refused(&self, why: ErrorKind) -> PlatformError;
+struct AnySending<'a> {
+    turn: &'a AnyCtx,
+    to: Result<GrainId, ErrorKind>,
+    due_ms: u64,
 }
 
 impl<S: Hosted> Sending<'_, S> {
@@ -42,8 +44,7 @@ impl<S: Hosted> Sending<'_, S> {
     /// `BadKey`. `TooLarge` above 1 MiB. `BadArgument` in a `&self` method, for a pool, and beyond 4,000 sends in a turn.
     /// `Overloaded` while the inbox is known to be full. A turn that returns an error after any of these stores nothing.
     pub fn send<M: Method<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
-        let add = || self.turn.add(self.to.clone()?, self.due_ms, M::INFO.name, M::encode_args(&args)?);
-        add().map_err(|why| self.turn.refused(why))
+        self.any.send(M::INFO.name, M::encode_args(&args))
     }
 }
 
@@ -66,17 +67,13 @@ impl<G: Grain> Ctx<G> {
         args: Bytes,
         version: Option<u32>,
     ) -> Result<(), PlatformError> {
-        let mut message = self.message(method, args);
-        message.version = version;
-        self.add_message(to, 0, &message).map_err(|why| self.refused(why))
+        self.any.send_for_version(to, method, args, version)
     }
 
     /// A send could not be made. If the turn returns an error now, it stores nothing.
     #[doc(hidden)]
     pub fn note_failed_send(&self) {
-        self.note(Note::SendFailed);
-        // So that the turn's end looks at its notes.
-        self.act.active();
+        self.any.note_failed_send();
     }
 
     /// Sends to a grain: `ctx.send::<Mail>(player).deliver(gift)?`. The message is stored with this turn's commit,
@@ -85,7 +82,7 @@ impl<G: Grain> Ctx<G> {
         &self,
         key: impl IntoKey<S>,
     ) -> <S::Interface as Receiver>::Sender<'_> {
-        self.send_at::<S>(key, SystemTime::UNIX_EPOCH)
+        self.any.sending::<S::Interface>(key.into_key(), 0).into()
     }
 
     /// As [`send`](Self::send), for a message that waits so long. Messages with a time run in the order of their times.
@@ -94,11 +91,8 @@ impl<G: Grain> Ctx<G> {
         key: impl IntoKey<S>,
         delay: Duration,
     ) -> <S::Interface as Receiver>::Sender<'_> {
-        self.sending::<S::Interface>(
-            key.into_key(),
-            self.act.host.deps.clock.wall_ms().saturating_add(millis(delay)),
-        )
-        .into()
+        let due_ms = self.any.act.host.deps.clock.wall_ms().saturating_add(millis(delay));
+        self.any.sending::<S::Interface>(key.into_key(), due_ms).into()
     }
 
     /// As [`send_after`](Self::send_after), with a time of the receiver's wall clock.
@@ -107,32 +101,67 @@ impl<G: Grain> Ctx<G> {
         key: impl IntoKey<S>,
         time: SystemTime,
     ) -> <S::Interface as Receiver>::Sender<'_> {
-        self.sending::<S::Interface>(
-            key.into_key(),
-            time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
-        )
-        .into()
-    }
-
-    fn sending<S: Hosted>(&self, key: Result<Key, ErrorKind>, due_ms: u64) -> Sending<'_, S> {
-        let to = key.and_then(|key| match key.kind() == S::KEYS {
-            true => self.act.host.deps.binding::<S>().ty.clone().map(|ty| GrainId::new(ty, key)),
-            false => Err(ErrorKind::BadKey {
-                why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
-            }),
-        });
-        Sending { turn: self, to, due_ms: due_ms.min(MessageId::NEVER_MS - 1), _service: PhantomData }
+        self.any
+            .sending::<S::Interface>(
+                key.into_key(),
+                time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
+            )
+            .into()
     }
 }
 
-impl<G: Grain> Turn for Ctx<G> {
-    fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind> {
+impl AnySending<'_> {
+    fn send(&self, method: &str, args: Result<Bytes, ErrorKind>) -> Result<(), PlatformError> {
+        let turn = self.turn;
+        let add = || {
+            let to = self.to.clone()?;
+            let mut message = turn.message(method, args?);
+            message.version = turn.act.host.deps.owners.needed_version(&to.ty);
+            if !turn.is_repeated() {
+                message.context = turn.context().to_vec();
+            }
+            turn.add_message(to, self.due_ms, &message)
+        };
+        add().map_err(|why| turn.refused(why))
+    }
+}
+
+impl AnyCtx {
+    fn sending<S: Hosted>(&self, key: Result<Key, ErrorKind>, due_ms: u64) -> Sending<'_, S> {
+        Sending { any: self.any_sending(ServiceTable::of::<S>(), key, due_ms), _service: PhantomData }
+    }
+
+    fn any_sending(
+        &self,
+        service: &'static ServiceTable,
+        key: Result<Key, ErrorKind>,
+        due_ms: u64,
+    ) -> AnySending<'_> {
+        let to = key.and_then(|key| match key.kind() == service.keys {
+            true => self.act.host.deps.binding(service).ty.clone().map(|ty| GrainId::new(ty, key)),
+            false => Err(ErrorKind::BadKey {
+                why: format!("{} has keys of kind {:?}, not {key}", service.name, service.keys),
+            }),
+        });
+        AnySending { turn: self, to, due_ms: due_ms.min(MessageId::NEVER_MS - 1) }
+    }
+
+    fn send_for_version(
+        &self,
+        to: GrainId,
+        method: &str,
+        args: Bytes,
+        version: Option<u32>,
+    ) -> Result<(), PlatformError> {
         let mut message = self.message(method, args);
-        message.version = self.act.host.deps.owners.needed_version(&to.ty);
-        if !self.is_repeated() {
-            message.context = self.context().to_vec();
-        }
-        self.add_message(to, due_ms, &message)
+        message.version = version;
+        self.add_message(to, 0, &message).map_err(|why| self.refused(why))
+    }
+
+    fn note_failed_send(&self) {
+        self.note(Note::SendFailed);
+        // So that the turn's end looks at its notes.
+        self.act.active();
     }
 
     fn refused(&self, why: ErrorKind) -> PlatformError {
@@ -140,12 +169,10 @@ impl<G: Grain> Turn for Ctx<G> {
         self.note_fault(&why);
         why.into()
     }
-}
 
-impl<G: Grain> Ctx<G> {
     fn message(&self, method: &str, args: Bytes) -> Message {
         let deps = &self.act.host.deps;
-        let mut message = Message::new(self.grain(), method, args, deps.clock.wall_ms());
+        let mut message = Message::new(self.act.id(), method, args, deps.clock.wall_ms());
         (message.request, message.has_ids_by_callee) = (deps.fresh_request().0, !deps.owners.has_old_nodes());
         message
     }

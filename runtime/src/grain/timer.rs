@@ -4,19 +4,15 @@ use std::sync::{Arc, Weak};
 
 use millet_collections::slab::SlabKey;
 
-use crate::{
-    activation::{Activation, Runnable, off_turn::HasTimers},
-    time::rate::LateTicks,
-};
+use crate::{activation::Activation, time::rate::LateTicks};
 
 /// A timer of an activation. Dropping the handle leaves it running; it ends with the activation. In a
 /// transaction, changes of a timer take effect with the commit.
-pub struct TimerHandle(Option<(Weak<dyn HasTimers>, SlabKey)>);
+pub struct TimerHandle(Option<(Weak<Activation>, SlabKey)>);
 
 impl TimerHandle {
-    pub(super) fn of<G: Runnable>(act: &Arc<Activation<G>>, id: Option<SlabKey>) -> Self {
-        let owner: Weak<dyn HasTimers> = Arc::downgrade(act) as _;
-        Self(id.map(|id| (owner, id)))
+    pub(super) fn of(act: &Arc<Activation>, id: Option<SlabKey>) -> Self {
+        Self(id.map(|id| (Arc::downgrade(act), id)))
     }
 
     /// Stops the timer. A firing that is already queued does not run.
@@ -44,14 +40,14 @@ impl TimerHandle {
         self.live().map_or(Some(0), |(owner, id)| owner.times_left(id, None))
     }
 
-    fn change(&self, change: impl FnOnce(&dyn HasTimers, SlabKey) + Send + 'static) {
+    fn change(&self, change: impl FnOnce(&Activation, SlabKey) + Send + 'static) {
         let Some((owner, id)) = self.live() else { return };
-        let Some(scope) = owner.scope() else { return change(&*owner, id) };
+        let Some(scope) = owner.scope() else { return change(&owner, id) };
         let owner = Arc::downgrade(&owner);
-        scope.on_commit(Box::new(move || owner.upgrade().map_or((), |owner| change(&*owner, id))));
+        scope.on_commit(Box::new(move || owner.upgrade().map_or((), |owner| change(&owner, id))));
     }
 
-    fn live(&self) -> Option<(Arc<dyn HasTimers>, SlabKey)> {
+    fn live(&self) -> Option<(Arc<Activation>, SlabKey)> {
         self.0.as_ref().and_then(|(owner, id)| Some((owner.upgrade()?, *id)))
     }
 

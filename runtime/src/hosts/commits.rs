@@ -7,13 +7,13 @@ use millet_commit::{Active, InboxUser, wire::Request};
 use millet_core::{Envelope, ErrorKind, PlatformError};
 
 use crate::{
-    Grain, Placement, WireReply,
+    Placement, WireReply,
     activation::{Activation, flags::Flag, host::Host},
     deps::Deps,
 };
 
 #[inline(never)]
-pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireReply) {
+pub(super) fn answer(host: &Host, envelope: &Envelope, reply: WireReply) {
     let found =
         Request::decode(&envelope.args).and_then(|request| Ok((find(host, envelope, &request)?, request)));
     match found {
@@ -26,11 +26,7 @@ pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireR
 /// An activation, and what keeps it if it is dormant.
 type Found = (Active, Option<InboxUser>);
 
-fn find<G: Grain>(
-    host: &Host<G>,
-    envelope: &Envelope,
-    request: &Request,
-) -> Result<Option<Found>, ErrorKind> {
+fn find(host: &Host, envelope: &Envelope, request: &Request) -> Result<Option<Found>, ErrorKind> {
     let key = &envelope.target.key;
     if !request.activates() {
         return Ok(host.catalog.find(key).map(|act| (act.active(), None)));
@@ -42,7 +38,7 @@ fn find<G: Grain>(
     }
     host.may_activate(key)?;
     let mut found = None;
-    host.begin_with(key, &mut |act: &Arc<Activation<G>>, is_new| {
+    host.begin_with(key, &mut |act: &Arc<Activation>, is_new| {
         let active = (!act.flags.has(Flag::Lost)).then(|| act.active());
         let user = active.as_ref().filter(|_| request.is_for_inbox()).map(|active| active.use_inbox(is_new));
         found = active.map(|active| (active, user));

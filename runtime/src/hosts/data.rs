@@ -6,15 +6,13 @@ use std::{any::TypeId, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::fields::{field::Visitor, slots::Slot};
-use millet_core::{
-    BoxFuture, Envelope, ErrorKind, GrainId, MethodId, PlatformError, Service as _, store::StateStore,
-};
+use millet_core::{BoxFuture, Envelope, ErrorKind, GrainId, MethodId, PlatformError, store::StateStore};
 use tokio::sync::oneshot;
 
-use super::AnyHost;
 use crate::{
     Ctx, Detached, Grain, NotWritten, Placement, WireReply,
     activation::{
+        any_ctx::AnyCtx,
         host::Host,
         orders::{Accepted, Holder, Job, Task},
     },
@@ -36,17 +34,21 @@ pub struct HostedGrain {
     pub node: Detached,
     /// The retention of its type's history.
     pub history: Option<Duration>,
-    host: Arc<dyn AnyHost>,
+    host: Arc<Host>,
 }
 
 impl HostedGrain {
     /// The grain of a turn, and its activation.
     pub fn of<G: Grain>(ctx: &Ctx<G>) -> (Self, Holder) {
+        Self::of_any(&ctx.any)
+    }
+
+    fn of_any(ctx: &AnyCtx) -> (Self, Holder) {
         let act = ctx.activation();
         (Self::new(act.host.clone(), act.id()), Holder { out: ctx.detached(), ..act.holder() })
     }
 
-    fn new<G: Grain>(host: Arc<Host<G>>, id: GrainId) -> Self {
+    fn new(host: Arc<Host>, id: GrainId) -> Self {
         Self {
             id,
             node: Detached { deps: host.deps.clone(), from: None },
@@ -111,9 +113,10 @@ pub fn declared_slots(node: &Detached, grain: &GrainId) -> Option<Result<Vec<Arc
 }
 
 #[cold]
-pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireReply) {
+pub(super) fn answer(host: &Host, envelope: &Envelope, reply: WireReply) {
     let id = envelope.target.clone();
-    let has_data = id.key.kind() == G::Service::KEYS && !matches!(host.options.placement, Placement::Pool(_));
+    let has_data =
+        id.key.kind() == host.grain.service.keys && !matches!(host.options.placement, Placement::Pool(_));
     let handler = host.deps.resources.get(&TypeId::of::<Handler>()).and_then(|any| any.downcast_ref());
     let (Some(Handler(handle)), Some(me)) = (handler.filter(|_| has_data), host.me.upgrade()) else {
         let why = format!("{id} is a pool's worker, or has the wrong kind of key");

@@ -8,27 +8,28 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{BootTime, ErrorKind, GrainId, Key, MethodId};
 
 use crate::{
-    Grain, Hosted as _, Placement,
+    Placement,
     activation::{Activation, host::Host, phase::Event, queues::NotTaken},
     calling::{
         binding::{Activate, Deliver, NotDelivered, Undelivered},
-        message::{Blocker, FirstPoll, Header, Message},
+        header::Header,
+        message::{Blocker, FirstPoll, Message},
         origin::frozen,
     },
     turns::run::start_call,
 };
 
-impl<G: Grain> Host<G> {
+impl Host {
     /// `found` is what the catalog had for `key` just before.
     #[inline(never)]
     pub(super) fn deliver_here(
         &self,
-        mut found: Option<Arc<Activation<G>>>,
+        mut found: Option<Arc<Activation>>,
         key: &Key,
-        mut message: Message<G::Service>,
+        mut message: Message,
         poll: FirstPoll<'_>,
         activate: Activate,
-    ) -> Result<(), Undelivered<G::Service>> {
+    ) -> Result<(), Undelivered> {
         loop {
             let act = match found {
                 Some(act) => act,
@@ -60,12 +61,7 @@ impl<G: Grain> Host<G> {
     }
 
     #[inline(never)]
-    fn make(
-        &self,
-        key: &Key,
-        activate: Activate,
-        header: &Header,
-    ) -> Result<Arc<Activation<G>>, NotDelivered> {
+    fn make(&self, key: &Key, activate: Activate, header: &Header) -> Result<Arc<Activation>, NotDelivered> {
         if activate == Activate::IfPreferred
             && !self.deps.owners.prefers_here_at(&GrainId::new(self.ty.clone(), key.clone()), header.sent)
         {
@@ -94,14 +90,14 @@ impl<G: Grain> Host<G> {
     }
 }
 
-impl<G: Grain> Deliver<G::Service> for Host<G> {
+impl Deliver for Host {
     fn deliver(
         &self,
         key: &Key,
-        message: Message<G::Service>,
+        message: Message,
         poll: FirstPoll<'_>,
         activate: Activate,
-    ) -> Result<(), Undelivered<G::Service>> {
+    ) -> Result<(), Undelivered> {
         self.deliver_here(self.catalog.find(key), key, message, poll, activate)
     }
 
@@ -109,13 +105,8 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         self.catalog.prefetch(key);
     }
 
-    fn ask(
-        &self,
-        key: &Key,
-        message: Message<G::Service>,
-        now: BootTime,
-    ) -> Result<(), Undelivered<G::Service>> {
-        if !self.meter.is_short(G::Service::info(&message.msg).id) {
+    fn ask(&self, key: &Key, message: Message, now: BootTime) -> Result<(), Undelivered> {
+        if !self.meter.is_short(message.msg.info.id) {
             return self.deliver(key, message, FirstPoll::Apart(now), Activate::IfPreferred);
         }
         let entry = self.catalog.lock(key);
@@ -134,7 +125,7 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         self.meter.note_if_long(method, self.deps.clock.boottime().since(since));
     }
 
-    fn tell(&self, key: &Key, message: Message<G::Service>) -> Result<(), Undelivered<G::Service>> {
+    fn tell(&self, key: &Key, message: Message) -> Result<(), Undelivered> {
         self.join_burst(key, message, |found, message| {
             self.deliver_here(found, key, message, FirstPoll::Spawned, Activate::IfPreferred)
         })

@@ -6,20 +6,21 @@ use bytes::Bytes;
 use millet_commit::{Active, Retry};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, Outcome,
-    PlatformError, Service, limits,
+    PlatformError, limits,
 };
 use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
 use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
-use super::{AnyHost, commits, data};
+use super::{commits, data};
 use crate::{
-    Grain, Hosted, Placement, REPEATED_CALL,
+    Placement, REPEATED_CALL,
     activation::{Activation, host::Host},
     backlog::{Charge, LIGHT_BYTES, Weight},
     calling::{
         binding::{Activate, Deliver, NotDelivered},
-        message::{FirstPoll, Header, Message, Trail, check_chain, with_entry},
+        header::{Header, Trail, with_entry},
+        message::{FirstPoll, Message, check_chain},
         receipt::Receipt,
         rings::Waits,
         wait::{Heard, hear, too_late},
@@ -38,7 +39,7 @@ const COMMITS: MethodInfo =
 
 /// Runs an envelope on this node. The message is in the mailbox (or refused) when this returns; the
 /// future waits for the outcome.
-pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, mut envelope: Envelope) -> BoxFuture<'static, Outcome> {
+pub(crate) fn dispatch(host: Arc<Host>, mut envelope: Envelope) -> BoxFuture<'static, Outcome> {
     let (grain, deadline) = (envelope.target.clone(), envelope.deadline);
     let pushed = host.deps.clock.boottime();
     let (tx, mut rx) = oneshot::channel();
@@ -66,8 +67,8 @@ pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, mut envelope: Envelope) -> 
 }
 
 /// As [`dispatch`], but the outcome goes to a connection, which enforces the deadline. A new run joins `runs`.
-pub(crate) fn deliver<G: Grain>(
-    host: &Host<G>,
+pub(crate) fn deliver(
+    host: &Host,
     mut envelope: Envelope,
     now: BootTime,
     runs: &RunGroup<'_>,
@@ -83,13 +84,7 @@ pub(crate) fn deliver<G: Grain>(
 }
 
 /// A tell has arrived when it is in the mailbox of an activation that has its lease.
-fn accept_tell<G: Grain>(
-    host: &Host<G>,
-    mut envelope: Envelope,
-    now: BootTime,
-    receipt: Receipt,
-    poll: FirstPoll<'_>,
-) {
+fn accept_tell(host: &Host, mut envelope: Envelope, now: BootTime, receipt: Receipt, poll: FirstPoll<'_>) {
     let has_lease = host.options.placement.is_local()
         || host.catalog.look(&envelope.target.key, |act| act.lease.get().map(drop)).is_some();
     let shared;
@@ -108,8 +103,8 @@ fn accept_tell<G: Grain>(
 
 /// Puts a message into its mailbox, and leaves the envelope its target. An error returns the reply handle, unless it has
 /// been answered already.
-fn accept<G: Grain>(
-    host: &Host<G>,
+fn accept(
+    host: &Host,
     envelope: &mut Envelope,
     sent: BootTime,
     reply: WireReply,
@@ -137,15 +132,16 @@ fn accept<G: Grain>(
     let &mut Envelope { ref target, ref context, request, deadline, one_way, grant, .. } = envelope;
     let weight = Weight::of(args.len());
     let report = |fields| host.deps.commits.drops().note_skipped(host.ty.as_str(), info.name, fields);
-    let msg = match caught_now(|| skipped::during(|| G::Service::decode(info.id, args, reply), report)) {
-        Ok(msg) => msg?,
-        Err(panic) => {
-            let why = format!("reading it panicked: {}", panic_message(&*panic.payload));
-            let kind = ErrorKind::BadArgument { why };
-            panic.orphans.into_iter().for_each(|answer| answer(kind.clone().into()));
-            return Err((kind, WireReply::nobody()));
-        }
-    };
+    let msg =
+        match caught_now(|| skipped::during(|| (host.grain.service.decode)(info.id, args, reply), report)) {
+            Ok(msg) => msg?,
+            Err(panic) => {
+                let why = format!("reading it panicked: {}", panic_message(&*panic.payload));
+                let kind = ErrorKind::BadArgument { why };
+                panic.orphans.into_iter().for_each(|answer| answer(kind.clone().into()));
+                return Err((kind, WireReply::nobody()));
+            }
+        };
     let mut trail = Trail::from_wire(chain, context);
     charge.into_iter().for_each(|charge| trail.keep_charge(charge));
     receipt.into_iter().for_each(|receipt| trail.keep_receipt(receipt));
@@ -161,14 +157,14 @@ fn accept<G: Grain>(
             // The node is full, and may hold the lease unused. An activation that finds no room gives it back.
             host.begin(&target.key);
         }
-        message.reject(kind.clone().into());
+        message.reject(host.grain.service, kind.clone().into());
         (kind, WireReply::nobody())
     })
 }
 
 /// The activation for a joined call of this node, if the directory would bring it there and [`accept`] would take it.
-pub(super) fn admit_joined<G: Grain>(host: &Host<G>, request: &mut Envelope) -> Option<Active> {
-    if G::Service::MARKS.is_empty() || matches!(host.options.placement, Placement::Pool(_)) {
+pub(super) fn admit_joined(host: &Host, request: &mut Envelope) -> Option<Active> {
+    if host.grain.service.marks.is_empty() || matches!(host.options.placement, Placement::Pool(_)) {
         return None;
     }
     let (act, now) = (host.catalog.find(&request.target.key)?, host.deps.clock.boottime());
@@ -185,8 +181,8 @@ pub(super) fn admit_joined<G: Grain>(host: &Host<G>, request: &mut Envelope) -> 
 }
 
 #[cold]
-pub(super) fn check_arguments<G: Grain>(method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
-    let decode = || G::Service::decode(method, args, WireReply::nobody()).map(drop).map_err(|(kind, _)| kind);
+pub(super) fn check_arguments(host: &Host, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
+    let decode = || host.grain.service.decode_tell(method, args).map(drop);
     caught_now(decode).unwrap_or_else(|_| Err(ErrorKind::BadArgument { why: "reading it panicked".into() }))
 }
 
@@ -209,15 +205,15 @@ fn keep_old_ids(deps: &Deps, Envelope { sender, context, .. }: &mut Envelope) {
 
 /// A heavy message is charged before it is decoded, and also if its grain is idle: its turn may be long.
 #[inline]
-fn heavy<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<Option<Charge>, ErrorKind> {
+fn heavy(host: &Host, envelope: &Envelope) -> Result<Option<Charge>, ErrorKind> {
     let bytes = envelope.args.len();
     let charge = (bytes > LIGHT_BYTES).then(|| host.deps.backlog.charge(1, bytes));
     charge.transpose().inspect_err(|_| host.meter.overloaded.add(1))
 }
 
 #[cold]
-fn say_who_waits<G: Grain>(
-    host: &Host<G>,
+fn say_who_waits(
+    host: &Host,
     grain: &GrainId,
     now: BootTime,
     reply: WireReply,
@@ -233,9 +229,9 @@ fn say_who_waits<G: Grain>(
 }
 
 /// The called method, if this node may take the call.
-fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static MethodInfo, ErrorKind> {
+fn admissible(host: &Host, envelope: &Envelope) -> Result<&'static MethodInfo, ErrorKind> {
     let Envelope { target, method, chain, grant, .. } = envelope;
-    let keys = <G::Service as Service>::KEYS;
+    let keys = host.grain.service.keys;
     if target.key.kind() != keys {
         return Err(ErrorKind::BadKey {
             why: format!("{} has keys of kind {keys:?}, not {}", host.ty, target.key),
@@ -247,7 +243,7 @@ fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static 
         .ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", host.ty, method.0) })?;
     check_chain(chain, &target.ty, &target.key, info.shared)?;
     let held =
-        |act: &Activation<G>| act.lease.get().map(|lease| (lease.grant(), lease.shard, lease.session.id()));
+        |act: &Activation| act.lease.get().map(|lease| (lease.grant(), lease.shard, lease.session.id()));
     if let Some(shown) = *grant
         && let Some((grant, shard, session)) = host.catalog.look(&target.key, held)
     {

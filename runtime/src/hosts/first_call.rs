@@ -11,7 +11,6 @@ use millet_core::{BootTime, GrainId, Key, model::Ownership};
 use millet_directory::{Claim, owners::ShardClaim};
 
 use crate::{
-    Grain,
     activation::{Activation, Lease, catalog::Locked, host::Host},
     calling::{
         binding::{Activate, NotDelivered, Undelivered},
@@ -21,16 +20,16 @@ use crate::{
     turns::run::{may_poll_here, start_call, start_created},
 };
 
-impl<G: Grain> Host<G> {
+impl Host {
     /// Delivers a call for which `entry` has no activation. `now` was read just before.
     #[inline(never)]
     pub(super) fn first_call(
         &self,
-        mut entry: Locked<'_, G>,
+        mut entry: Locked<'_>,
         key: &Key,
-        message: Message<G::Service>,
+        message: Message,
         now: BootTime,
-    ) -> Result<(), Undelivered<G::Service>> {
+    ) -> Result<(), Undelivered> {
         let entered = match self.claim_at_once(key, now) {
             ShardClaim::Here(claim) => self.enter(&mut entry, key, claim),
             ShardClaim::NotHere => return Err(Box::new((NotDelivered::Elsewhere, message))),
@@ -67,14 +66,17 @@ impl<G: Grain> Host<G> {
     }
 
     /// `None` if this runtime can activate no more. The plain path says why.
-    fn enter(&self, entry: &mut Locked<'_, G>, key: &Key, claim: Claim) -> Option<Arc<Activation<G>>> {
+    fn enter(&self, entry: &mut Locked<'_>, key: &Key, claim: Claim) -> Option<Arc<Activation>> {
         let lease = Lease::new(claim.session, claim.grant, claim.shard, self.next_number()?);
         let me = self.me.upgrade()?;
         self.catalog.add(entry, || Activation::claimed(key.clone(), me, lease))
     }
 
     /// Whether [`start::activate`] has nothing to do for this grain.
-    fn is_ready(&self, created: &Created<G>) -> bool {
-        created.slots.is_empty() && !G::MIGRATES && self.has_empty_activate() && self.orders.is_empty()
+    fn is_ready(&self, created: &Created) -> bool {
+        created.slots.is_empty()
+            && !self.grain.migrates
+            && self.has_empty_activate()
+            && self.orders.is_empty()
     }
 }

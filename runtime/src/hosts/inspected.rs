@@ -1,4 +1,4 @@
-//! What operators can see of a host's grains and do to one, without knowing the Rust type.
+//! What operators can see of a host's grains and do to one.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{
-    EndReason, Grain, GrainFailure, GrainFilter, GrainReport,
+    EndReason, GrainFailure, GrainFilter, GrainReport,
     activation::{
         cold::{Destination, EndGuard, Shown, System},
         failures::Failed,
@@ -17,35 +17,25 @@ use crate::{
     },
 };
 
-pub(crate) trait Inspected {
+impl Host {
     /// Asks a grain to end. False if it is not active, or has not begun.
-    fn end_one(&self, key: &Key, guard: &EndGuard) -> bool;
-    /// Asks a grain to move. False as for `end_one`, and also if it is ending already.
-    fn move_one(&self, key: &Key, to: Destination) -> bool;
-    fn release(&self, key: &Key) -> bool;
-    /// The unsorted rows of one catalog part. With `filter.quarantined`, the rows of all grains in quarantine.
-    fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows;
-    /// What is known here of one grain, without its states.
-    fn report(&self, key: &Key) -> GrainReport;
-    fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>>;
-}
-
-impl<G: Grain> Inspected for Host<G> {
-    fn end_one(&self, key: &Key, guard: &EndGuard) -> bool {
+    pub(crate) fn end_one(&self, key: &Key, guard: &EndGuard) -> bool {
         let end = System::End(EndReason::Operator, Some(guard.clone()));
         self.catalog.find(key).is_some_and(|act| act.push_system(end))
     }
 
-    fn move_one(&self, key: &Key, to: Destination) -> bool {
+    /// Asks a grain to move. False as for `end_one`, and also if it is ending already.
+    pub(crate) fn move_one(&self, key: &Key, to: Destination) -> bool {
         self.catalog.find(key).is_some_and(|act| act.push_system(System::Move(to)))
     }
 
-    fn release(&self, key: &Key) -> bool {
+    pub(crate) fn release(&self, key: &Key) -> bool {
         let now = self.deps.clock.boottime();
         self.with_troubles(|t| t.release(key, now))
     }
 
-    fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows {
+    /// The unsorted rows of one catalog part. With `filter.quarantined`, the rows of all grains in quarantine.
+    pub(crate) fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows {
         let now = self.deps.clock.boottime();
         if filter.quarantined {
             return quarantined(&self.ty, &self.troubles, now, after);
@@ -54,7 +44,8 @@ impl<G: Grain> Inspected for Host<G> {
         Rows { looked_at: acts.len(), found: acts.iter().filter_map(|a| a.row(filter, now)).collect() }
     }
 
-    fn report(&self, key: &Key) -> GrainReport {
+    /// What is known here of one grain, without its states.
+    pub(crate) fn report(&self, key: &Key) -> GrainReport {
         let now = self.deps.clock.boottime();
         let row = self.catalog.find(key).and_then(|a| a.row(&GrainFilter::default(), now)).or_else(|| {
             let left = self.troubles.lock().quarantine_of(key, now)?;
@@ -66,7 +57,7 @@ impl<G: Grain> Inspected for Host<G> {
         GrainReport { row, failures: failed.into_iter().map(shown).collect(), ..GrainReport::default() }
     }
 
-    fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>> {
+    pub(crate) fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>> {
         self.catalog.find(key)?.look()
     }
 }

@@ -1,4 +1,4 @@
-//! One grain type on this node, as the runtime sees it without knowing the Rust type.
+//! What the runtime asks of the `Host` of one grain type.
 //!
 //! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` and `first_call` hand
 //! messages to activations, and `sweep` ends idle ones. `pool` picks workers. `inspected` and `ordered` serve operators,
@@ -28,7 +28,7 @@ use millet_core::{
 use millet_directory::Answers;
 
 use crate::{
-    EndReason, Grain, RuntimeStats, TypeFigures,
+    EndReason, RuntimeStats, TypeFigures,
     activation::{
         Activation,
         catalog::PARTS,
@@ -37,57 +37,17 @@ use crate::{
         panics::drop_caught,
         phase::Event,
     },
-    calling::{binding::Deliver as _, message::Header, wait::late},
+    calling::{binding::Deliver as _, header::Header, wait::late},
     lifecycle::end,
-    metrics::meter::Meter,
     tasks::RunGroup,
 };
-use inspected::Inspected;
-use ordered::Ordered;
-use placed::Placed;
 
-/// A host without its type.
-pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
-    fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome>;
-    /// `now` is when the envelope arrived.
-    fn deliver_for(
-        &self,
-        envelope: Envelope,
-        now: BootTime,
-        runs: &RunGroup<'_>,
-        lane: &Arc<dyn Answers>,
-        id: u64,
-    );
-    /// The error for a call that was delivered at `since` and has no answer at its deadline.
-    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
-    /// Whether a method could read these arguments. It does not run.
-    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind>;
-    /// See [`Neighbours`](millet_commit::Neighbours).
-    fn find_active(&self, key: &Key) -> Option<Active>;
-    fn admit_joined(&self, request: &mut Envelope) -> Option<Active>;
-    /// Starts the idle sweep.
-    fn start(&self);
-    /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
-    fn session_ended(&self, session: SessionId) -> (u64, u64);
-    /// Drops all activations if the type has a state in this store. Returns their number.
-    fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64;
-    fn session_frozen(&self, session: SessionId);
-    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
-    fn end_all(&self, reason: EndReason, guard: &EndGuard);
-    fn outranked(&self, key: &Key, grant: Grant);
-    fn len(&self) -> usize;
-    fn quarantined(&self) -> usize;
-    fn add_to(&self, stats: &mut RuntimeStats);
-    fn figures(&self) -> TypeFigures;
-    fn meter(&self) -> &Meter;
-    fn clear(&self);
-}
-
-impl<G: Grain> AnyHost for Host<G> {
-    fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
+impl Host {
+    pub(crate) fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
         dispatch::dispatch(self, envelope)
     }
-    fn deliver_for(
+    /// `now` is when the envelope arrived.
+    pub(crate) fn deliver_for(
         &self,
         envelope: Envelope,
         now: BootTime,
@@ -97,31 +57,37 @@ impl<G: Grain> AnyHost for Host<G> {
     ) {
         dispatch::deliver(self, envelope, now, runs, lane, id);
     }
-    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
+    /// The error for a call that was delivered at `since` and has no answer at its deadline.
+    pub(crate) fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
         late(self.blocker(&grain.key), since)
     }
 
-    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
-        dispatch::check_arguments::<G>(method, args)
+    /// Whether a method could read these arguments. It does not run.
+    pub(crate) fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
+        dispatch::check_arguments(self, method, args)
     }
 
-    fn find_active(&self, key: &Key) -> Option<Active> {
+    /// See [`Neighbours`](millet_commit::Neighbours).
+    pub(crate) fn find_active(&self, key: &Key) -> Option<Active> {
         Some(self.catalog.find(key)?.active())
     }
 
-    fn admit_joined(&self, request: &mut Envelope) -> Option<Active> {
+    pub(crate) fn admit_joined(&self, request: &mut Envelope) -> Option<Active> {
         dispatch::admit_joined(self, request)
     }
 
-    fn start(&self) {
+    /// Starts the idle sweep.
+    pub(crate) fn start(&self) {
         self.sweep_later();
     }
 
-    fn session_ended(&self, session: SessionId) -> (u64, u64) {
+    /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
+    pub(crate) fn session_ended(&self, session: SessionId) -> (u64, u64) {
         self.drop_where(&|a| a.session() == Some(session), EndReason::SessionEnded)
     }
 
-    fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64 {
+    /// Drops all activations if the type has a state in this store. Returns their number.
+    pub(crate) fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64 {
         if !self.slots.lock().iter().any(|(_, slot)| Arc::ptr_eq(&slot.store, store)) {
             return 0;
         }
@@ -129,7 +95,7 @@ impl<G: Grain> AnyHost for Host<G> {
         self.drop_where(&|a| a.session().is_some(), EndReason::Outranked).0
     }
 
-    fn session_frozen(&self, session: SessionId) {
+    pub(crate) fn session_frozen(&self, session: SessionId) {
         for part in 0..PARTS {
             for act in self.catalog.pick(part, usize::MAX, &|a| a.session() == Some(session)) {
                 act.refuse_if_frozen(|act| act.take_where(&Header::is_call));
@@ -137,10 +103,10 @@ impl<G: Grain> AnyHost for Host<G> {
         }
     }
 
-    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
+    pub(crate) fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
         let Ownership::Sharded { shards } = self.options.ownership else { return };
         let shards = self.deps.owners.shard_count(&self.ty).unwrap_or(shards);
-        let of_shard = |a: &Activation<G>| match a.lease.get() {
+        let of_shard = |a: &Activation| match a.lease.get() {
             Some(lease) => lease.shard == Some(shard) && lease.grant() <= grant,
             // Its claim may just have been granted: it ends before its first turn.
             None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
@@ -148,11 +114,11 @@ impl<G: Grain> AnyHost for Host<G> {
         self.end_where(&of_shard, EndReason::ShardMoved, guard);
     }
 
-    fn end_all(&self, reason: EndReason, guard: &EndGuard) {
+    pub(crate) fn end_all(&self, reason: EndReason, guard: &EndGuard) {
         self.end_where(&|_| true, reason, guard);
     }
 
-    fn outranked(&self, key: &Key, grant: Grant) {
+    pub(crate) fn outranked(&self, key: &Key, grant: Grant) {
         if let Some(act) = self.catalog.find(key)
             && act.lease.get().is_some_and(|lease| lease.grant() < grant)
         {
@@ -161,32 +127,26 @@ impl<G: Grain> AnyHost for Host<G> {
         }
     }
 
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.catalog.len()
     }
-    fn quarantined(&self) -> usize {
-        self.in_quarantine()
-    }
-    fn add_to(&self, stats: &mut RuntimeStats) {
+    pub(crate) fn add_to(&self, stats: &mut RuntimeStats) {
         stats.activations += self.len() as u64;
         stats.quarantined += self.in_quarantine() as u64;
         self.meter.add_to(stats);
     }
-    fn meter(&self) -> &Meter {
-        &self.meter
-    }
-    fn figures(&self) -> TypeFigures {
+    pub(crate) fn figures(&self) -> TypeFigures {
         self.meter.read(&self.ty, self.len() as u64, self.in_quarantine() as u64)
     }
-    fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.catalog.clear();
     }
 }
 
-impl<G: Grain> Host<G> {
+impl Host {
     /// Drops an activation whose lease has ended: an idle one at once, a running one after its turn, whose output is
     /// dropped. Waiting messages go elsewhere. Returns how many unsaved states it dropped at once.
-    fn drop_revoked(&self, act: &Arc<Activation<G>>, reason: EndReason) -> u64 {
+    fn drop_revoked(&self, act: &Arc<Activation>, reason: EndReason) -> u64 {
         if !act.lose() {
             return 0;
         }
@@ -203,7 +163,7 @@ impl<G: Grain> Host<G> {
     }
 
     /// Returns how many activations it drops, and how many unsaved states.
-    fn drop_where(&self, wanted: &dyn Fn(&Activation<G>) -> bool, reason: EndReason) -> (u64, u64) {
+    fn drop_where(&self, wanted: &dyn Fn(&Activation) -> bool, reason: EndReason) -> (u64, u64) {
         let (mut ended, mut dirty) = (0, 0);
         for part in 0..PARTS {
             for act in self.catalog.pick(part, usize::MAX, wanted) {
@@ -214,7 +174,7 @@ impl<G: Grain> Host<G> {
         (ended, dirty)
     }
 
-    fn end_where(&self, wanted: &dyn Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
+    fn end_where(&self, wanted: &dyn Fn(&Activation) -> bool, reason: EndReason, guard: &EndGuard) {
         for part in 0..PARTS {
             for act in self.catalog.pick(part, usize::MAX, wanted) {
                 act.push_system(System::End(reason, Some(guard.clone())));

@@ -5,8 +5,8 @@ use millet_commit::fields::field::Visitor;
 use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
 
 use crate::{
-    Grain,
     activation::{
+        any_grain::AnyGrain,
         host::Host,
         orders::{Accepted, NotWritten, StateWrite, Task},
     },
@@ -31,25 +31,11 @@ pub struct StoredState {
     pub problem: Option<String>,
 }
 
-/// Access to the stored states of a host, without knowing the Rust type.
-pub(crate) trait Ordered {
-    fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>>;
-    fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten>;
-    fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String>;
-    /// Whether a grain that was created here has declared a former name or a version.
-    fn has_changed_states(&self) -> bool;
-    fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten>;
-    /// Takes the order with this number back. False if an activation has started on it already.
-    fn take_back(&self, key: &Key, number: u64) -> bool;
-    /// Activates a grain without a message.
-    fn wake(&self, key: &Key);
-}
-
-impl<G: Grain> Host<G> {
+impl Host {
     /// Creates a grain without activating it, for a `look` at its states.
-    fn sample<T>(&self, key: &Key, look: impl FnOnce(&mut G) -> T) -> Result<T, String> {
+    fn sample<T>(&self, key: &Key, look: impl FnOnce(&mut dyn AnyGrain) -> T) -> Result<T, String> {
         let (mut g, _) = start::create(key, self)?;
-        let seen = caught_now(|| look(&mut g)).map_err(|panic| panic.in_hook("persist"));
+        let seen = caught_now(|| look(&mut *g)).map_err(|panic| panic.in_hook("persist"));
         if let Err(panic) = caught_now(|| drop(g)) {
             tracing::warn!(ty = %self.ty, why = panic.in_hook("drop"), "a grain that was never activated panicked");
         }
@@ -57,8 +43,8 @@ impl<G: Grain> Host<G> {
     }
 }
 
-impl<G: Grain> Ordered for Host<G> {
-    fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>> {
+impl Host {
+    pub(crate) fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>> {
         Box::pin(async move {
             let grain = GrainId::new(self.ty.clone(), key.clone());
             let mut all = Vec::new();
@@ -73,7 +59,7 @@ impl<G: Grain> Ordered for Host<G> {
         })
     }
 
-    fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
+    pub(crate) fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
         let checked = self.sample(key, |g| {
             named(&saving::slots(g), &write.state)?;
             writable(g, write).map_err(NotWritten::Unfit)
@@ -81,26 +67,29 @@ impl<G: Grain> Ordered for Host<G> {
         checked.map_err(|why| NotWritten::Refused(ErrorKind::ActivateFailed { why }))?
     }
 
-    fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String> {
+    pub(crate) fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String> {
         self.sample(key, |g| saving::visit(g, see))
     }
 
-    fn has_changed_states(&self) -> bool {
+    /// Whether a grain that was created here has declared a former name or a version.
+    pub(crate) fn has_changed_states(&self) -> bool {
         self.slots
             .lock()
             .iter()
             .any(|(_, slot)| slot.declared_name() != slot.name || *slot.versions().end() > 1)
     }
 
-    fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
+    pub(crate) fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
         self.orders.add(key, task, self.catalog.find(key).is_some())
     }
 
-    fn take_back(&self, key: &Key, number: u64) -> bool {
+    /// Takes the order with this number back. False if an activation has started on it already.
+    pub(crate) fn take_back(&self, key: &Key, number: u64) -> bool {
         self.orders.take_if(key, |order| order.number == number).is_some()
     }
 
-    fn wake(&self, key: &Key) {
+    /// Activates a grain without a message.
+    pub(crate) fn wake(&self, key: &Key) {
         self.begin(key);
     }
 }

@@ -1,36 +1,14 @@
-//! What placement and migration ask of a host, without knowing the Rust type.
+//! What placement and migration ask of a host.
 
 use std::{ops::RangeInclusive, sync::Arc};
 
-use millet_core::{GrainType, Key};
+use millet_core::Key;
 
-use crate::{
-    Grain, GrainOptions,
-    activation::{Activation, catalog::PARTS, cold::System, host::Host},
-};
+use crate::activation::{Activation, catalog::PARTS, cold::System, host::Host};
 
-pub(crate) trait Placed {
-    fn ty(&self) -> &GrainType;
-    fn options(&self) -> &GrainOptions;
-    /// Whether its grains take their memory along.
-    fn migrates(&self) -> bool;
-    /// Whether its activations count towards the node's bounds.
-    fn is_bounded(&self) -> bool;
-    /// The keys of up to `most` grains that hold a lease, the first from the catalog's part `from`.
-    fn keys(&self, most: usize, from: usize) -> Vec<Key>;
-    /// As `keys`, of grains that have no spawned work.
-    fn keys_without_work(&self, most: usize, from: usize) -> Vec<Key>;
-    /// Activates a grain without a message, unless it is in quarantine or backoff.
-    fn wake_unless_failing(&self, key: &Key);
-    /// For how many milliseconds each activation that may be ended early has been idle, if that is `least_ms` or more.
-    fn idle_ages(&self, least_ms: u32) -> Vec<u32>;
-    /// Asks up to `most` of those activations to end whose age is in the range. Returns how many.
-    fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize;
-}
-
-impl<G: Grain> Host<G> {
-    fn keys_where(&self, most: usize, from: usize, wanted: &dyn Fn(&Activation<G>) -> bool) -> Vec<Key> {
-        let is_wanted = |act: &Activation<G>| act.lease.get().is_some() && wanted(act);
+impl Host {
+    fn keys_where(&self, most: usize, from: usize, wanted: &dyn Fn(&Activation) -> bool) -> Vec<Key> {
+        let is_wanted = |act: &Activation| act.lease.get().is_some() && wanted(act);
         let mut keys = Vec::new();
         for part in 0..PARTS {
             if keys.len() == most {
@@ -48,11 +26,11 @@ impl<G: Grain> Host<G> {
         &self,
         ages_ms: &RangeInclusive<u32>,
         most: usize,
-        mut take: impl FnMut(u32, &Arc<Activation<G>>) -> bool,
+        mut take: impl FnMut(u32, &Arc<Activation>) -> bool,
     ) -> usize {
         let now = self.deps.ms(self.deps.clock.boottime());
         let parts = if self.is_bounded && self.idle_ms.is_some() { PARTS } else { 0 };
-        let age = |act: &Activation<G>| act.idle_for(now).filter(|age| ages_ms.contains(age));
+        let age = |act: &Activation| act.idle_for(now).filter(|age| ages_ms.contains(age));
         let mut taken = 0;
         for part in 0..parts {
             for act in self.catalog.pick(part, usize::MAX, &|act| age(act).is_some()) {
@@ -64,37 +42,26 @@ impl<G: Grain> Host<G> {
         }
         taken
     }
-}
 
-impl<G: Grain> Placed for Host<G> {
-    fn ty(&self) -> &GrainType {
-        &self.ty
-    }
-    fn options(&self) -> &GrainOptions {
-        &self.options
-    }
-    fn migrates(&self) -> bool {
-        G::MIGRATES
-    }
-    fn is_bounded(&self) -> bool {
-        self.is_bounded
-    }
-
-    fn keys(&self, most: usize, from: usize) -> Vec<Key> {
+    /// The keys of up to `most` grains that hold a lease, the first from the catalog's part `from`.
+    pub(crate) fn keys(&self, most: usize, from: usize) -> Vec<Key> {
         self.keys_where(most, from, &|_| true)
     }
 
-    fn keys_without_work(&self, most: usize, from: usize) -> Vec<Key> {
+    /// As `keys`, of grains that have no spawned work.
+    pub(crate) fn keys_without_work(&self, most: usize, from: usize) -> Vec<Key> {
         self.keys_where(most, from, &|act| !act.has_work())
     }
 
-    fn wake_unless_failing(&self, key: &Key) {
+    /// Activates a grain without a message, unless it is in quarantine or backoff.
+    pub(crate) fn wake_unless_failing(&self, key: &Key) {
         if self.may_activate(key).is_ok() {
             self.begin(key);
         }
     }
 
-    fn idle_ages(&self, least_ms: u32) -> Vec<u32> {
+    /// For how many milliseconds each activation that may be ended early has been idle, if that is `least_ms` or more.
+    pub(crate) fn idle_ages(&self, least_ms: u32) -> Vec<u32> {
         let mut ages = Vec::new();
         self.offer_sheddable(&(least_ms..=u32::MAX), usize::MAX, |age, _| {
             ages.push(age);
@@ -103,7 +70,8 @@ impl<G: Grain> Placed for Host<G> {
         ages
     }
 
-    fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize {
+    /// Asks up to `most` of those activations to end whose age is in the range. Returns how many.
+    pub(crate) fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize {
         self.offer_sheddable(ages_ms, most, |idle_ms, act| act.push_system(System::Collect(idle_ms)))
     }
 }

@@ -9,12 +9,14 @@ use millet_core::{
 };
 
 use crate::{
-    Grain,
     activation::host::Host,
-    calling::message::{Trail, check_chain, is_reentrant},
+    calling::{
+        header::Trail,
+        message::{check_chain, is_reentrant},
+    },
 };
 
-impl<G: Grain> Host<G> {
+impl Host {
     /// The worker for a message that was sent to `key`.
     pub(super) fn pick_worker(&self, workers: u16, key: &Key, trail: &Trail) -> Result<Key, ErrorKind> {
         let node = self.deps.owners.node();

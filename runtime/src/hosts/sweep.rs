@@ -6,7 +6,6 @@ use std::{
 };
 
 use crate::{
-    Grain,
     activation::{catalog::PARTS, cold::System, host::Host},
     calling::message::FirstPoll,
     tasks::RunGroup,
@@ -19,14 +18,14 @@ const SWEPT_AT_ONCE: usize = 64;
 /// Parts of the catalog per sweep: a round takes [`PARTS`] / this sweeps.
 const PARTS_AT_ONCE: usize = 16;
 
-impl<G: Grain> Timed for Host<G> {
+impl Timed for Host {
     fn due(self: Arc<Self>, _: What, others: &RunGroup<'_>) {
         self.sweep(others);
         self.sweep_later();
     }
 }
 
-impl<G: Grain> Host<G> {
+impl Host {
     pub(super) fn sweep_later(&self) {
         let Some(idle) = self.options.idle_after else { return };
         let rounds = u32::try_from(PARTS / PARTS_AT_ONCE).expect("a small number");

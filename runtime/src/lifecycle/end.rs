@@ -9,16 +9,18 @@ use tokio::sync::oneshot;
 
 use super::image;
 use crate::{
-    Ctx, EndReason, Grain,
+    EndReason,
     activation::{
-        Activation, Batch, Runnable as _,
+        Activation, Batch, Runs as _,
+        any_ctx::AnyCtx,
+        any_grain::AnyGrain,
         cold::{Destination, Leftovers},
         fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
         panics::{answer_panic, drop_caught, run_caught, save_caught},
         phase::Event,
     },
-    calling::message::{FirstPoll, Header},
+    calling::{header::Header, message::FirstPoll},
     checks::LeaseStatus,
     state::saving,
     unwind::caught,
@@ -32,7 +34,7 @@ const DEACTIVATE_LIMIT: Duration = Duration::from_secs(60);
 const WAKE_WITHIN: Duration = Duration::from_millis(500);
 
 /// Ends an activation that failed to start. Every waiting caller gets the reason.
-pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
+pub(crate) async fn activation_failed(act: &Arc<Activation>, mut kind: ErrorKind) {
     let host = &act.host;
     let now = host.deps.clock.boottime();
     let event = if act.lease.get().is_none() { Event::Refused } else { Event::Failed };
@@ -65,19 +67,20 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
 }
 
 /// Ends an activation that had started.
-pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
+pub(crate) async fn deactivate(act: &Arc<Activation>, mut g: Box<dyn AnyGrain>, reason: EndReason) {
     act.go(Event::Ending);
     // Whatever ends it, the turns that were staged before get their commit and their answers.
     let reason = match saving::staged(&**act).await {
         Err(_) if reason.is_orderly() => EndReason::SaveFailed,
         Ok(()) | Err(_) => reason,
     };
-    let timers = if G::MIGRATES && reason == EndReason::Migrated { act.pack_timers() } else { Vec::new() };
+    let timers =
+        if act.host.grain.migrates && reason == EndReason::Migrated { act.pack_timers() } else { Vec::new() };
     let reason = match reason.is_orderly() {
-        true => watching_mailbox(act, pin!(deactivate_and_save(act, &mut g, reason)), || ()).await,
+        true => watching_mailbox(act, pin!(deactivate_and_save(act, &mut *g, reason)), || ()).await,
         false => reason,
     };
-    if G::MIGRATES && reason == EndReason::Migrated {
+    if act.host.grain.migrates && reason == EndReason::Migrated {
         watching_mailbox(act, Box::pin(image::send(act, &mut *g, timers)).as_mut(), || ()).await;
     }
     let reason = if act.lease_status() == LeaseStatus::Ended { why_lease_ended(act) } else { reason };
@@ -92,11 +95,11 @@ pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>
 
 /// Gives up the lease and leaves the catalog. The claim is dead before the next activation can ask for one (R1). Waiting
 /// messages go to that activation, in order and before newer ones, or are sent elsewhere, never both (R13).
-pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
+pub(crate) fn unregister(act: &Arc<Activation>, reason: EndReason) {
     let moving = give_up(act, reason == EndReason::Migrated);
     let onward = if reason.loses_claim() { Err(ErrorKind::Fenced) } else { act.host.may_activate(&act.key) };
     let hold = onward.is_err().then(|| act.host.deps.hold_tells(act.id()));
-    let (mut leftovers, mut stranded) = (Leftovers(None), Batch::<G>::new());
+    let (mut leftovers, mut stranded) = (Leftovers(None), Batch::new());
     let next = act.host.catalog.succeed(act, |found| {
         let (waiting, left) = act.close(Event::Ended);
         leftovers = left;
@@ -125,7 +128,7 @@ pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) 
             };
             return deps.spawner.spawn("follow-move", Box::pin(follow));
         }
-        (None, Some(next)) => G::start_run(next, &*deps.spawner, None, None, FirstPoll::Spawned),
+        (None, Some(next)) => Activation::start_run(next, &*deps.spawner, None, None, FirstPoll::Spawned),
         (None, None) => {}
     }
     leftovers.drop_caught(act);
@@ -136,11 +139,7 @@ type Moving = (BoxFuture<'static, HandedTo>, oneshot::Sender<HandedTo>);
 
 /// Waits until the lease has moved. Meanwhile `next` never starts and only collects the grain's messages, so that they
 /// follow in their order. Then the new holder is asked to activate the grain: its timers must not wait for a call.
-async fn follow_move<G: Grain>(
-    act: &Activation<G>,
-    (mut handed, told): Moving,
-    next: Option<Arc<Activation<G>>>,
-) {
+async fn follow_move(act: &Activation, (mut handed, told): Moving, next: Option<Arc<Activation>>) {
     let in_time = tokio::time::timeout(MOVE_PATIENCE, &mut handed).await;
     if let Some(next) = next {
         let kind = match &in_time {
@@ -165,18 +164,15 @@ async fn follow_move<G: Grain>(
 }
 
 /// Runs the grain's `deactivate` and a last save. Returns the final reason for the end.
-async fn deactivate_and_save<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut Box<G>,
-    reason: EndReason,
-) -> EndReason {
+async fn deactivate_and_save(act: &Arc<Activation>, g: &mut dyn AnyGrain, reason: EndReason) -> EndReason {
     act.note_since(act.host.deps.clock.boottime());
     wait_for_work(act).await;
     if act.lease_status() != LeaseStatus::Valid && !act.until_unfrozen().await {
         return why_lease_ended(act);
     }
     let deps = &act.host.deps;
-    let ctx = Ctx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
+    let ctx =
+        AnyCtx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
     let hook = caught(async { tokio::time::timeout(DEACTIVATE_LIMIT, g.deactivate(&ctx, reason)).await });
     match hook.await {
@@ -203,7 +199,7 @@ async fn deactivate_and_save<G: Grain>(
 }
 
 /// Timers stop, spawned work is aborted and has ended when this returns (R8).
-async fn wait_for_work<G: Grain>(act: &Activation<G>) {
+async fn wait_for_work(act: &Activation) {
     act.stop_off_turn();
     if let Some(gone) = act.work_gone() {
         // The signal is that the sender is dropped, so an error is expected.
@@ -212,7 +208,7 @@ async fn wait_for_work<G: Grain>(act: &Activation<G>) {
 }
 
 /// R28: what was not saved is dropped, counted and logged.
-pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndReason) -> u64 {
+pub(crate) fn count_dirty(act: &Activation, g: &mut dyn AnyGrain, reason: EndReason) -> u64 {
     let dirty = run_caught(act, "persist", || saving::dirty_count(g)).unwrap_or(0);
     if dirty > 0 {
         act.host.deps.counters.dirty_dropped.add(dirty);
@@ -224,7 +220,7 @@ pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndR
 /// Revokes the lease, so that no reference made by this activation can send any more. Then releases a leased grain's
 /// claim, or hands it to the migration's destination. The directory keeps the old claim dead for good (R1). A write with
 /// an unknown outcome is refused once the next owner has opened the grain (R2, R3).
-fn give_up<G: Grain>(act: &Activation<G>, moves: bool) -> Option<Moving> {
+fn give_up(act: &Activation, moves: bool) -> Option<Moving> {
     let (lease, deps) = (act.lease.get()?, &act.host.deps);
     act.revoke();
     if act.commits().is_some_and(|commits| commits.is_ahead()) {

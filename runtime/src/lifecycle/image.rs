@@ -12,8 +12,10 @@ use millet_directory::NodeCall;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Grain, PackedMemory,
-    activation::{Activation, cold::TimerCall, off_turn::PackedTimer, panics::run_caught},
+    PackedMemory,
+    activation::{
+        Activation, any_grain::AnyGrain, cold::TimerCall, off_turn::PackedTimer, panics::run_caught,
+    },
     grain::method_timer,
     state::saving::visit,
     unwind::{caught_now, panic_message},
@@ -46,7 +48,7 @@ struct PackedState {
 }
 
 /// Sends the image of an activation that has ended in good order. If its destination refuses, the grain goes to another.
-pub(super) async fn send<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: Vec<PackedTimer>) {
+pub(super) async fn send(act: &Arc<Activation>, g: &mut dyn AnyGrain, timers: Vec<PackedTimer>) {
     let Some(wanted) = act.destination() else { return };
     let sent = match hook(|| pack(act, g, timers)) {
         Ok(image) => offer(act, image, wanted).await,
@@ -62,7 +64,7 @@ pub(super) async fn send<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: 
     }
 }
 
-fn pack<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: Vec<PackedTimer>) -> Result<Bytes, String> {
+fn pack(act: &Arc<Activation>, g: &mut dyn AnyGrain, timers: Vec<PackedTimer>) -> Result<Bytes, String> {
     let (mut memory, mut states) = (PackedMemory::default(), Vec::new());
     g.pack_memory(&mut memory).map_err(|why| format!("`pack_memory` failed: {why}"))?;
     visit(g, |state| {
@@ -89,7 +91,7 @@ fn pack<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: Vec<PackedTimer>)
 }
 
 /// Returns the session that has taken the image.
-async fn offer<G: Grain>(act: &Activation<G>, image: Bytes, mut to: SessionId) -> Result<SessionId, String> {
+async fn offer(act: &Activation, image: Bytes, mut to: SessionId) -> Result<SessionId, String> {
     let (deps, grain) = (&act.host.deps, act.id());
     let (until, mut refused) = (deps.clock.boottime().after(SEND_WITHIN), Vec::new());
     while act.may_leave(until).await {
@@ -109,9 +111,9 @@ async fn offer<G: Grain>(act: &Activation<G>, image: Bytes, mut to: SessionId) -
 
 /// Gives a grain whose states are loaded what its image holds, except the timers, which it returns. `previous` is the grant
 /// that this activation's has replaced by a move. After an error the grain is half restored, and must be made anew.
-pub(super) fn unpack<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+pub(super) fn unpack(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     image: &[u8],
     previous: Option<Grant>,
 ) -> Result<Vec<PackedTimer>, String> {
@@ -136,7 +138,7 @@ pub(super) fn unpack<G: Grain>(
         });
         restored?;
         for timer in &image.timers {
-            let known = method_timer::message::<G>(MethodId(timer.method), timer.args.clone());
+            let known = act.host.grain.service.decode_tell(MethodId(timer.method), timer.args.clone());
             known.map_err(|kind| format!("timer {:?}: {kind}", timer.name))?;
         }
         g.unpack_memory(&image.memory).map_err(|why| format!("`unpack_memory` failed: {why}"))?;
@@ -153,7 +155,7 @@ pub(super) fn unpack<G: Grain>(
 }
 
 /// Replaces the method timers that `activate` has set with those of the image.
-pub(super) fn restore_timers<G: Grain>(act: &Arc<Activation<G>>, timers: Vec<PackedTimer>) {
+pub(super) fn restore_timers(act: &Arc<Activation>, timers: Vec<PackedTimer>) {
     act.cancel_method_timers();
     for PackedTimer { name, method, args, after, every, times, late } in timers {
         let timer = method_timer::set(act, TimerCall { name, method, args }, after, every).late_ticks(late);
@@ -165,7 +167,7 @@ pub(super) fn restore_timers<G: Grain>(act: &Arc<Activation<G>>, timers: Vec<Pac
 }
 
 /// The grain goes on without its image.
-pub(super) fn lost<G: Grain>(act: &Activation<G>, why: &str) {
+pub(super) fn lost(act: &Activation, why: &str) {
     act.host.deps.counters.images_lost.add(1);
     act.host.failed(&act.key, "(migrating)", why);
     tracing::warn!(grain = %act.id(), why, "a migrating grain starts afresh, with its stored states only");

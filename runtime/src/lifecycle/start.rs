@@ -7,13 +7,19 @@ use millet_directory::Claim;
 
 use super::image;
 use crate::{
-    Create, Ctx, Grain,
     activation::{
-        Activation, Lease, flags::Flag, host::Host, off_turn::PackedTimer, panics::drop_caught, phase::Event,
+        Activation, Lease,
+        any_ctx::AnyCtx,
+        any_grain::{AnyGrain, Made},
+        flags::Flag,
+        host::Host,
+        off_turn::PackedTimer,
+        panics::drop_caught,
+        phase::Event,
         slots::Slot,
     },
     bounds::{Place, Room},
-    calling::message::Header,
+    calling::header::Header,
     checks::LeaseStatus,
     grain::create::CannotCreate,
     state::{edit, loading, saving},
@@ -21,24 +27,24 @@ use crate::{
 };
 
 /// A grain whose states are not loaded yet.
-pub(crate) struct Created<G> {
-    pub(crate) grain: Box<G>,
+pub(crate) struct Created {
+    pub(crate) grain: Box<dyn AnyGrain>,
     pub(crate) slots: Vec<Arc<Slot>>,
 }
 
 /// How far an activation is when its run starts.
-pub(crate) enum Progress<G> {
+pub(crate) enum Progress {
     /// Nothing is done. A clock read made just before, if there is one, serves the claim.
     Unclaimed(Option<BootTime>),
     /// It has its lease, and [`create_checked`] has returned this.
-    Created(Result<Created<G>, String>),
+    Created(Result<Created, String>),
 }
 
 /// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check.
-pub(crate) async fn activate<G: Grain>(
-    act: &Arc<Activation<G>>,
-    progress: Progress<G>,
-) -> Result<(Box<G>, BootTime), ErrorKind> {
+pub(crate) async fn activate(
+    act: &Arc<Activation>,
+    progress: Progress,
+) -> Result<(Box<dyn AnyGrain>, BootTime), ErrorKind> {
     let host = &act.host;
     let refuse_order = |why: &ErrorKind| host.orders.refuse(&act.key, why);
     let (previous, created) = match progress {
@@ -72,7 +78,7 @@ pub(crate) async fn activate<G: Grain>(
 }
 
 /// An activation that was begun for its inbox waits here until its grain is needed. One that has moved here has timers.
-async fn doze<G: Grain>(act: &Arc<Activation<G>>, has_moved: bool) -> Result<(), ErrorKind> {
+async fn doze(act: &Arc<Activation>, has_moved: bool) -> Result<(), ErrorKind> {
     let active = act.active();
     if has_moved {
         active.rouse();
@@ -82,9 +88,9 @@ async fn doze<G: Grain>(act: &Arc<Activation<G>>, has_moved: bool) -> Result<(),
 }
 
 /// Loads the states and runs `activate`. Returns when that began. A panic of `persist` is left to the caller.
-async fn prepare<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut Box<G>,
+async fn prepare(
+    act: &Arc<Activation>,
+    g: &mut Box<dyn AnyGrain>,
     slots: &[Arc<Slot>],
     previous: Option<Grant>,
 ) -> Result<BootTime, ErrorKind> {
@@ -92,9 +98,9 @@ async fn prepare<G: Grain>(
     if !slots.is_empty() {
         Box::pin(loading::load(act, &mut **g, slots)).await?;
     }
-    let timers = if G::MIGRATES { Box::pin(arrive(act, g, previous)).await? } else { None };
-    let began = run_activate(act, g).await?;
-    if let Some(timers) = timers.filter(|_| G::MIGRATES) {
+    let timers = if act.host.grain.migrates { Box::pin(arrive(act, g, previous)).await? } else { None };
+    let began = run_activate(act, &mut **g).await?;
+    if let Some(timers) = timers {
         image::restore_timers(act, timers);
     }
     // Whether a lease has ended does not depend on the time.
@@ -103,9 +109,9 @@ async fn prepare<G: Grain>(
 
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
 /// replaced with a fresh grain.
-async fn arrive<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut Box<G>,
+async fn arrive(
+    act: &Arc<Activation>,
+    g: &mut Box<dyn AnyGrain>,
     previous: Option<Grant>,
 ) -> Result<Option<Vec<PackedTimer>>, ErrorKind> {
     let Some(packed) = act.host.deps.arrivals.lock().take(&act.id()) else { return Ok(None) };
@@ -121,7 +127,7 @@ async fn arrive<G: Grain>(
 }
 
 /// A place on a node with bounds.
-async fn find_place<G: Grain>(host: &Host<G>, room: &Arc<Room>, id: &GrainId) -> Result<Place, ErrorKind> {
+async fn find_place(host: &Host, room: &Arc<Room>, id: &GrainId) -> Result<Place, ErrorKind> {
     let reserved = host.deps.arrivals.lock().take_place(id);
     if let Some(place) = reserved.or_else(|| room.take()) {
         return Ok(place);
@@ -131,7 +137,7 @@ async fn find_place<G: Grain>(host: &Host<G>, room: &Arc<Room>, id: &GrainId) ->
 }
 
 /// Claims the lease. Returns the grant that a move has replaced.
-async fn claim<G: Grain>(act: &Activation<G>, now: Option<BootTime>) -> Result<Option<Grant>, ErrorKind> {
+async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>, ErrorKind> {
     let host = &act.host;
     let now = now.unwrap_or_else(|| host.deps.clock.boottime());
     let id = act.id();
@@ -164,7 +170,7 @@ async fn claim<G: Grain>(act: &Activation<G>, now: Option<BootTime>) -> Result<O
 
 /// Creates the grain of an activation that has its lease.
 #[inline]
-pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>, String> {
+pub(crate) fn create_checked(act: &Activation) -> Result<Created, String> {
     let (mut grain, declared) = create(&act.key, &act.host)?;
     let checked = caught_now(|| {
         let slots = saving::slots(&mut *grain);
@@ -181,12 +187,8 @@ pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>
 
 /// Creates a grain with its declared states, none of them loaded.
 #[inline]
-pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), String> {
-    let made = caught_now(|| {
-        let mut c = Create::new(key, host);
-        let g = Box::new(G::create(&mut c));
-        (g, c.declared)
-    });
+pub(crate) fn create(key: &Key, host: &Host) -> Result<Made, String> {
+    let made = caught_now(|| (host.grain.create)(key, host));
     made.map_err(|panic| match panic.payload.downcast::<CannotCreate>() {
         Ok(why) => why.0,
         Err(payload) => format!("`create` panicked: {}", panic_message(&*payload)),
@@ -206,7 +208,7 @@ fn check_slots(declared: &[Arc<Slot>], visited: &[Arc<Slot>]) -> Result<(), Stri
 }
 
 /// Runs the grain's `activate` and saves what it changed. Returns when it began.
-async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<BootTime, ErrorKind> {
+async fn run_activate(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<BootTime, ErrorKind> {
     let deps = &act.host.deps;
     let mut now = deps.clock.boottime();
     if act.lease_status_at(now) != LeaseStatus::Valid {
@@ -216,7 +218,7 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
         now = deps.clock.boottime();
     }
     act.note_since(now);
-    let ctx = Ctx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
+    let ctx = AnyCtx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
     let ran = Caught(pin!(async { g.activate(&ctx).await })).await;
     ran.unwrap_or_else(|panic| Err(panic.in_hook("activate"))).map_err(failed)?;
@@ -224,8 +226,8 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
         return Err(failed("a save made by `activate` failed".into()));
     }
     ctx.note_cause(g, "(being activated)");
-    if saving::is_dirty(&mut **g) || saving::has_sent(act) {
-        Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
+    if g.is_dirty() || saving::has_sent(act) {
+        Box::pin(saving::settle(act, g, ctx.header.deadline)).await.map_err(|e| failed(e.to_string()))?;
     }
     Ok(now)
 }

@@ -9,12 +9,12 @@ use millet_core::{GrainId, GrainType, Key, KeyKind};
 
 use crate::{
     Runtime,
+    activation::host::Host,
     activation::{
         catalog::PARTS,
         cold::Shown,
         report::{GrainFilter, GrainPhase, GrainReport, GrainRow},
     },
-    hosts::AnyHost,
     metrics::busiest::Busiest,
 };
 
@@ -66,7 +66,7 @@ impl Runtime {
     /// The hot and slow grains and some errors of each type since the last call, which only the admin service makes.
     #[doc(hidden)]
     pub fn take_busiest(&self) -> Vec<(GrainType, Busiest)> {
-        self.hosts.by_name.iter().map(|(ty, host)| (ty.clone(), host.meter().take_busiest())).collect()
+        self.hosts.by_name.iter().map(|(ty, host)| (ty.clone(), host.meter.take_busiest())).collect()
     }
 
     /// The next rows after `after` (`None`: from the beginning), at most `limit`.
@@ -149,7 +149,7 @@ impl Runtime {
         for (ty, host) in self.chosen(filter) {
             let mut n = 0;
             if filter.quarantined {
-                n = host.quarantined();
+                n = host.in_quarantine();
             } else if filter.is_open() {
                 n = host.len();
             } else {
@@ -193,7 +193,7 @@ impl Runtime {
     }
 
     /// The types that a filter lets through, by name.
-    fn chosen(&self, filter: &GrainFilter) -> Vec<(GrainType, Arc<dyn AnyHost>)> {
+    fn chosen(&self, filter: &GrainFilter) -> Vec<(GrainType, Arc<Host>)> {
         let wanted = |ty: &GrainType| filter.ty.as_ref().is_none_or(|t| t == ty);
         let mut chosen: Vec<_> = self
             .hosts

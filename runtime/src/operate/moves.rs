@@ -7,7 +7,7 @@ use millet_core::{BootTime, GrainId, GrainType, NodeId, SessionId, limits};
 use millet_directory::{Host, NodeCall, Placement, Residents as _, placement::even_out};
 
 use super::steer::hand_over;
-use crate::{Runtime, hosts::AnyHost};
+use crate::{Runtime, activation::host};
 
 /// How long a round of evening out waits for a node's answer, and for its moves. Those that take longer still happen.
 const ROUND: Duration = Duration::from_secs(1);
@@ -50,9 +50,8 @@ impl Runtime {
 
     fn migrating(&self) -> Vec<GrainId> {
         let mut grains = Vec::new();
-        for host in self.hosts.all().filter(|host| host.migrates()) {
-            grains
-                .extend(host.keys(usize::MAX, 0).into_iter().map(|key| GrainId::new(host.ty().clone(), key)));
+        for host in self.hosts.all().filter(|host| host.grain.migrates) {
+            grains.extend(host.keys(usize::MAX, 0).into_iter().map(|key| GrainId::new(host.ty.clone(), key)));
         }
         grains
     }
@@ -87,15 +86,11 @@ impl Runtime {
                 usize::try_from(share).unwrap_or(usize::MAX),
                 self.deps.entropy.next_u64() as usize,
             );
-            for (to, count) in even_out(&self.hosts_after(host.ty(), &planned), keys.len() as u64) {
+            for (to, count) in even_out(&self.hosts_after(&host.ty, &planned), keys.len() as u64) {
                 let taken: u64 =
                     planned.iter().filter(|plan| plan.to == to.node).map(|plan| plan.grains).sum();
                 let grains = count.min(self.room_of(to.session).await.saturating_sub(taken));
-                planned.extend((grains > 0).then(|| Rebalanced {
-                    ty: host.ty().clone(),
-                    to: to.node,
-                    grains,
-                }));
+                planned.extend((grains > 0).then(|| Rebalanced { ty: host.ty.clone(), to: to.node, grains }));
                 moves.extend((0..grains).filter_map(|_| Some((host, keys.pop()?, to.session))));
             }
         }
@@ -146,9 +141,9 @@ impl Runtime {
 }
 
 /// A rule of the program's own has put its grains where they are. A type that never ends when idle wants its memory kept.
-fn is_movable(host: &dyn AnyHost) -> bool {
-    host.is_bounded()
-        && host.options().has_leases()
-        && (host.migrates() || host.options().idle_after.is_some())
-        && !matches!(host.options().placement, Placement::Rule(_))
+fn is_movable(host: &host::Host) -> bool {
+    host.is_bounded
+        && host.options.has_leases()
+        && (host.grain.migrates || host.options.idle_after.is_some())
+        && !matches!(host.options.placement, Placement::Rule(_))
 }

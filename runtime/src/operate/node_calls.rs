@@ -14,7 +14,7 @@ use millet_core::{
 use millet_directory::{NodeCall, Placement};
 
 use super::steer::hand_over;
-use crate::{Runtime, deps::Deps, hosts::AnyHost};
+use crate::{Runtime, activation::host::Host, deps::Deps};
 
 /// An image's grain is woken after each of these times, in case its old node could not ask for that. Then the image is
 /// dropped: its lease will not come.
@@ -60,9 +60,9 @@ impl Runtime {
     }
 
     /// The host of a grain that has a lease of its own.
-    fn leasing(&self, grain: &GrainId) -> Result<&Arc<dyn AnyHost>, ErrorKind> {
+    fn leasing(&self, grain: &GrainId) -> Result<&Arc<Host>, ErrorKind> {
         let keys = self.services.iter().find(|service| service.name == grain.ty.as_str()).map(|s| s.keys);
-        let host = self.hosts.by_name.get(&grain.ty).filter(|host| host.options().has_leases());
+        let host = self.hosts.by_name.get(&grain.ty).filter(|host| host.options.has_leases());
         host.filter(|_| keys == Some(grain.key.kind())).ok_or_else(|| self.unknown(&grain.ty))
     }
 
@@ -77,7 +77,7 @@ impl Runtime {
         let host = self.hosts.by_name.get(ty).ok_or_else(|| self.unknown(ty))?;
         let is_meant = labels::matches(&self.deps.site.labels, selector)
             .map_err(|why| ErrorKind::BadArgument { why })?;
-        let keys = match host.options().placement {
+        let keys = match host.options.placement {
             Placement::Pool(_) if !names_workers => {
                 let why =
                     format!("{ty} is a pool: upgrade Millet on the calling node to call all its workers");
@@ -106,7 +106,7 @@ impl Runtime {
         let (deps, host) = (&self.deps, self.leasing(&grain)?);
         let refused =
             |what: &str| ErrorKind::Overloaded { retry_after: Duration::from_secs(1), what: what.into() };
-        if !host.migrates() {
+        if !host.grain.migrates {
             return Err(ErrorKind::BadArgument {
                 why: format!("{} does not migrate in this build", grain.ty),
             });
@@ -114,7 +114,7 @@ impl Runtime {
         if !deps.owners.takes_grains() {
             return Err(refused("the node is leaving or frozen"));
         }
-        let room = deps.room.as_ref().filter(|_| host.is_bounded());
+        let room = deps.room.as_ref().filter(|_| host.is_bounded);
         let place = room.map(|room| room.take().ok_or_else(|| refused("the node is full"))).transpose()?;
         let number =
             deps.arrivals.lock().put(&grain, image, place).ok_or_else(|| refused("too many images wait"))?;
@@ -124,7 +124,7 @@ impl Runtime {
     }
 }
 
-async fn await_arrival(deps: Arc<Deps>, host: Weak<dyn AnyHost>, grain: GrainId, number: u64) {
+async fn await_arrival(deps: Arc<Deps>, host: Weak<Host>, grain: GrainId, number: u64) {
     for seconds in WAKE_AFTER_S {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         let waits = deps.arrivals.lock().still_has(&grain, number);

@@ -9,7 +9,7 @@ use millet_core::{BootTime, GrainId, GrainType, Key, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use crate::{EndReason, Runtime, activation::cold::Destination, hosts::AnyHost};
+use crate::{EndReason, Runtime, activation::cold::Destination, activation::host::Host};
 
 /// What became of an activation that was to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,7 +62,7 @@ impl Runtime {
     /// Cancel safety: dropping the future does not cancel the request.
     pub async fn migrate(&self, grain: &GrainId, to: SessionId, limit: Duration) -> Migrated {
         let Some(host) = self.hosts.by_name.get(&grain.ty) else { return Migrated::NotActive };
-        if !host.options().has_leases() {
+        if !host.options.has_leases() {
             return Migrated::Sharded;
         }
         hand_over(&**host, &grain.key, to, limit, false).await
@@ -85,7 +85,7 @@ impl Runtime {
 
 /// Asks a grain to move at once; the future waits for the result.
 pub(super) fn hand_over(
-    host: &dyn AnyHost,
+    host: &Host,
     key: &Key,
     to: SessionId,
     limit: Duration,

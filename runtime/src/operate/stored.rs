@@ -12,14 +12,15 @@ use millet_core::{ErrorKind, GrainId, Key, MethodId};
 
 use crate::{
     Runtime,
+    activation::host::Host,
     activation::orders::{Accepted, NotWritten, StateWrite, StateWritten, Task},
-    hosts::{AnyHost, ordered::StoredState},
+    hosts::ordered::StoredState,
     state::edit::GRACE,
 };
 
 /// Takes an order back when nobody waits for it any more.
 struct PendingOrder<'a> {
-    host: &'a dyn AnyHost,
+    host: &'a Host,
     key: &'a Key,
     number: u64,
 }
@@ -128,11 +129,11 @@ impl Runtime {
         outcome
     }
 
-    fn host_of(&self, grain: &GrainId) -> Result<&Arc<dyn AnyHost>, NotWritten> {
+    fn host_of(&self, grain: &GrainId) -> Result<&Arc<Host>, NotWritten> {
         self.hosting(grain).map_err(|what| NotWritten::Refused(ErrorKind::Unavailable { what }))
     }
 
-    fn hosting(&self, grain: &GrainId) -> Result<&Arc<dyn AnyHost>, String> {
+    fn hosting(&self, grain: &GrainId) -> Result<&Arc<Host>, String> {
         self.hosts
             .by_name
             .get(&grain.ty)

@@ -10,14 +10,15 @@ use millet_core::{
 };
 
 use super::{
-    Stateful, loading,
+    loading,
     saving::{load_into, visit},
     writing,
 };
 use crate::{
     Detached, GrainFilter,
     activation::{
-        Activation, Runnable,
+        Activation,
+        any_grain::AnyGrain,
         orders::{Holder, Job, NotWritten, Order, Outcome, StateWrite, StateWritten, Task},
         slots::Slot,
     },
@@ -30,9 +31,9 @@ pub(crate) const GRACE: Duration = Duration::from_secs(5);
 const IS_TABLE: &str = "a table cannot be set; clear it, or replace it with `milletctl data import`";
 
 /// Carries out a waiting order, before the grain loads its states.
-pub(crate) async fn carry_out<G: Stateful>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+pub(crate) async fn carry_out(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     slots: &[Arc<Slot>],
 ) -> Result<(), ErrorKind> {
     let Some(Order { task, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
@@ -54,7 +55,7 @@ pub(crate) async fn carry_out<G: Stateful>(
 }
 
 /// The grain starts afterwards only if a message waits for it: its `activate` might store what the job has removed.
-async fn run<G: Stateful>(act: &Arc<Activation<G>>, job: Job) -> Result<(), ErrorKind> {
+async fn run(act: &Arc<Activation>, job: Job) -> Result<(), ErrorKind> {
     let host = &act.host;
     if !act.may_leave(BootTime::NEVER).await || !caught(job(act.holder())).await.unwrap_or(false) {
         host.mark_unsettled(&act.key);
@@ -65,7 +66,7 @@ async fn run<G: Stateful>(act: &Arc<Activation<G>>, job: Job) -> Result<(), Erro
     act.row(&GrainFilter::default(), now).filter(|row| row.mailbox > 0).map(drop).ok_or(ErrorKind::Fenced)
 }
 
-impl<G: Runnable> Activation<G> {
+impl Activation {
     pub(crate) fn holder(self: &Arc<Self>) -> Holder {
         let lease = self.lease.get().expect("claimed before");
         let (token, fence): (_, Arc<dyn Fence>) = (lease.token(), self.clone());
@@ -77,9 +78,9 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
-async fn written<G: Stateful>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+async fn written(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     slots: &[Arc<Slot>],
     write: &StateWrite,
 ) -> Outcome {
@@ -129,7 +130,7 @@ pub(crate) fn named<'a>(slots: &'a [Arc<Slot>], state: &str) -> Result<&'a Slot,
 }
 
 /// Whether the grain's type allows the write. This overwrites the state in `g`.
-pub(crate) fn writable<G: Stateful>(g: &mut G, write: &StateWrite) -> Result<(), String> {
+pub(crate) fn writable(g: &mut dyn AnyGrain, write: &StateWrite) -> Result<(), String> {
     let mut is_table = write.value.as_deref().and_then(TableHeader::decode).is_some();
     visit(g, |field| is_table |= field.slot().name == write.state && field.table().is_some());
     match &write.value {
@@ -140,7 +141,7 @@ pub(crate) fn writable<G: Stateful>(g: &mut G, write: &StateWrite) -> Result<(),
 }
 
 /// Whether a state can load `value`. This overwrites the state in `g`.
-pub(crate) fn fits<G: Stateful>(g: &mut G, state: &str, value: Option<&Bytes>) -> Result<(), String> {
+pub(crate) fn fits(g: &mut dyn AnyGrain, state: &str, value: Option<&Bytes>) -> Result<(), String> {
     let mut loaded = Ok(());
     visit(g, |field| {
         if field.slot().name == state {

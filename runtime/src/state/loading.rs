@@ -6,13 +6,13 @@ use millet_commit::fields::loading;
 pub(crate) use millet_commit::fields::loading::open;
 use millet_core::{ErrorKind, limits, model::Ownership};
 
-use super::{Stateful, saving::fields};
-use crate::activation::{Activation, slots::Slot};
+use super::saving::fields;
+use crate::activation::{Activation, any_grain::AnyGrain, slots::Slot};
 
 /// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`.
-pub(crate) async fn load<G: Stateful>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+pub(crate) async fn load(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     slots: &[Arc<Slot>],
 ) -> Result<(), ErrorKind> {
     let reopen = matches!(act.host.options.ownership, Ownership::Leased) || act.host.is_unsettled(&act.key);

@@ -9,11 +9,3 @@ pub(crate) mod saving;
 pub(crate) mod show;
 
 pub(crate) use millet_commit::fields::writing;
-
-use crate::activation::Runnable;
-use persistent::Persist;
-
-/// A grain with states. Every [`crate::Grain`] is one.
-pub(crate) trait Stateful: Runnable {
-    fn visit_states(&mut self, states: &mut Persist<'_>);
-}

@@ -13,48 +13,46 @@ use millet_commit::fields::{
 };
 use millet_core::{BootTime, ErrorKind, limits};
 
-use super::{Stateful, persistent::Persist};
-use crate::activation::{Activation, slots::Slot};
+use crate::activation::{Activation, any_grain::AnyGrain, slots::Slot};
 
 /// Between two pages of the removal of a cleared table's rows. Calls run meanwhile.
 const PURGE_PAUSE: Duration = Duration::from_millis(10);
 
-pub(crate) fn visit<G: Stateful>(g: &mut G, mut see: impl FnMut(&mut dyn Field)) {
-    g.visit_states(&mut Persist(&mut see));
+pub(crate) fn visit(g: &mut dyn AnyGrain, mut see: impl FnMut(&mut dyn Field)) {
+    g.persist(&mut see);
 }
 
-/// A grain's states and tables, without its type.
-pub(crate) fn fields<G: Stateful>(g: &mut G) -> impl FnMut(Visitor<'_>) + Send {
-    |see| g.visit_states(&mut Persist(see))
+/// A grain's states and tables, as `millet-commit` takes them.
+pub(crate) fn fields(g: &mut dyn AnyGrain) -> impl FnMut(Visitor<'_>) + Send {
+    |see| g.persist(see)
 }
 
 /// Every visited slot, in order.
-pub(crate) fn slots<G: Stateful>(g: &mut G) -> Vec<Arc<Slot>> {
+pub(crate) fn slots(g: &mut dyn AnyGrain) -> Vec<Arc<Slot>> {
     let mut found = Vec::new();
     visit(g, |f| found.push(f.slot().clone()));
     found
 }
 
 /// How many states differ from the store.
-pub(crate) fn dirty_count<G: Stateful>(g: &mut G) -> u64 {
+pub(crate) fn dirty_count(g: &mut dyn AnyGrain) -> u64 {
     let mut n = 0;
     visit(g, |f| n += u64::from(f.dirty()));
     n
 }
 
-/// Whether a turn that ends now has something to save or to arm.
-pub(crate) fn is_dirty<G: Stateful>(g: &mut G) -> bool {
-    let mut dirty = false;
-    visit(g, |f| dirty |= f.dirty() && f.mode() != Mode::Manual);
-    dirty
+/// Whether a turn that ends now has to save this field, or to arm its flush.
+#[inline]
+pub(crate) fn needs_save(field: &dyn Field) -> bool {
+    field.dirty() && field.mode() != Mode::Manual
 }
 
-pub(crate) fn has_sent<G: Stateful>(act: &Activation<G>) -> bool {
+pub(crate) fn has_sent(act: &Activation) -> bool {
     act.commits().is_some_and(|commits| commits.has_sent())
 }
 
 /// As [`has_sent`], and tells watched views that an exclusive turn ends (C7).
-pub(crate) fn note_turn<G: Stateful>(act: &Activation<G>) -> bool {
+pub(crate) fn note_turn(act: &Activation) -> bool {
     act.commits().is_some_and(|commits| commits.note_turn())
 }
 
@@ -67,8 +65,8 @@ pub(crate) async fn staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
 }
 
 /// Saves the fields that are due, and waits for the store. Entries of a history are made in the activation's pipeline.
-pub(crate) async fn save_now<G: Stateful>(
-    act: &Arc<Activation<G>>,
+pub(crate) async fn save_now(
+    act: &Arc<Activation>,
     fields: Fields<'_>,
     due: Due<'_>,
     until: BootTime,
@@ -80,7 +78,7 @@ pub(crate) async fn save_now<G: Stateful>(
 }
 
 /// Has the rows of cleared tables removed, if a commit has left any.
-pub(crate) fn arm_purge<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
+pub(crate) fn arm_purge(act: &Arc<Activation>, g: &mut dyn AnyGrain) {
     visit(g, |field| {
         if field.table().is_some_and(|table| table.needs_purge()) {
             act.arm_flush(PURGE_PAUSE);
@@ -90,9 +88,9 @@ pub(crate) fn arm_purge<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
 
 /// The end of a turn: commits its sends and changed write-through states, and arms the flush of write-behind ones. A hot
 /// grain does not wait for the commit.
-pub(crate) async fn settle<G: Stateful>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+pub(crate) async fn settle(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     until: BootTime,
 ) -> Result<(), ErrorKind> {
     let mut behind: Option<u32> = None;
@@ -124,7 +122,7 @@ pub(crate) async fn settle<G: Stateful>(
 
 /// The end of a plain turn that fails after a refused send: it stores nothing (G8). Such a turn cannot be rolled back, so
 /// if it has changed anything, the activation ends. What earlier turns have left in other states is saved first.
-pub(crate) async fn discard_turn<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
+pub(crate) async fn discard_turn(act: &Arc<Activation>, g: &mut dyn AnyGrain) {
     act.active().commits().drop_sent();
     note_turn(act);
     let mut has_changed = false;
@@ -140,7 +138,7 @@ pub(crate) async fn discard_turn<G: Stateful>(act: &Arc<Activation<G>>, g: &mut 
 }
 
 /// Saves changed write-behind and write-through states.
-pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), ErrorKind> {
+pub(crate) async fn flush(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), ErrorKind> {
     if has_sent(act) {
         act.active().stage_turn(&mut fields(g)).await?;
     }
@@ -152,10 +150,7 @@ pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> R
 }
 
 /// The work of the flush timer: [`flush`], and a page of a cleared table's rows.
-pub(crate) async fn flush_and_purge<G: Stateful>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
-) -> Result<(), ErrorKind> {
+pub(crate) async fn flush_and_purge(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), ErrorKind> {
     flush(act, g).await?;
     if purge_some(&**act, &mut fields(g)).await? {
         act.arm_flush(PURGE_PAUSE);

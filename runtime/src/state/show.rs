@@ -1,9 +1,10 @@
 //! Shows the states of an active grain to an operator, between two turns.
 
-use super::{Stateful, saving};
+use super::saving;
 use crate::{
     activation::{
         Activation,
+        any_grain::AnyGrain,
         cold::{Look, Shown},
     },
     checks::LeaseStatus,
@@ -18,7 +19,7 @@ const STATES_SHOWN: usize = 1024 * 1024;
 
 /// Sends the states to an operator who still waits. They are an output of the activation, so they leave only under a
 /// valid lease (R12).
-pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
+pub(crate) fn show(act: &Activation, g: &mut dyn AnyGrain, look: Look) {
     if look.is_closed() {
         return;
     }

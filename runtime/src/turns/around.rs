@@ -7,7 +7,7 @@ use millet_commit::{EnteredTry, Retry, Try};
 use tracing::{Span, span::Entered};
 
 use super::traced;
-use crate::{Grain, activation::Activation, calling::message::Header};
+use crate::{activation::Activation, calling::header::Header};
 
 pub(crate) struct Around {
     span: Option<Span>,
@@ -17,20 +17,12 @@ pub(crate) struct Around {
 impl Around {
     /// For a turn that is about to start.
     #[inline]
-    pub(super) fn begin<G: Grain>(
-        act: &Activation<G>,
-        header: &mut Header,
-        method: &'static str,
-    ) -> Option<Box<Self>> {
+    pub(super) fn begin(act: &Activation, header: &mut Header, method: &'static str) -> Option<Box<Self>> {
         if header.trail.has_context() { Self::of_context(act, header, method) } else { None }
     }
 
     #[cold]
-    fn of_context<G: Grain>(
-        act: &Activation<G>,
-        header: &mut Header,
-        method: &'static str,
-    ) -> Option<Box<Self>> {
+    fn of_context(act: &Activation, header: &mut Header, method: &'static str) -> Option<Box<Self>> {
         let begin = |retry: &Arc<Retry>| {
             act.host.deps.commits.begin_try(act.id(), header.request, Some(retry.clone()))
         };
@@ -38,8 +30,8 @@ impl Around {
         Self::of(act, header, method, running)
     }
 
-    pub(super) fn of<G: Grain>(
-        act: &Activation<G>,
+    pub(super) fn of(
+        act: &Activation,
         header: &mut Header,
         method: &'static str,
         running: Option<Arc<Try>>,

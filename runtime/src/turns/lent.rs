@@ -6,10 +6,7 @@ use crate::hooks::{End, Turn, run::HookedTurn};
 use futures::TryFutureExt as _;
 use millet_commit::fields::{Owner as _, field::Visitor};
 use millet_commit::{Cause, Finished, Lent, Try};
-use millet_core::{
-    BoxFuture, Envelope, ErrorKind, Outcome, PlatformError,
-    marks::{Marks, OnceMark},
-};
+use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError, marks::OnceMark};
 use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
@@ -18,22 +15,27 @@ use super::{
     turn::{ended, exclusive_turn, may_start},
 };
 use crate::{
-    Ctx, EndReason, Grain, Hosted as _,
-    activation::{Activation, flags::Flag, panics::answer_panic},
+    EndReason,
+    activation::{
+        Activation,
+        any_ctx::{AnyCtx, Note},
+        any_grain::AnyGrain,
+        flags::Flag,
+        panics::answer_panic,
+    },
     calling::{
-        message::{Header, Trail},
+        header::{Header, Trail},
         wire_reply::unanswered,
     },
-    grain::ctx::Note,
     state::saving,
     unwind::{caught, caught_now},
 };
 
 /// Runs the oldest work that waits for the grain. `has_more`: the run has taken further system work. An error ends the
 /// activation.
-pub(super) fn lend<'a, G: Grain>(
-    act: &'a Arc<Activation<G>>,
-    g: &'a mut G,
+pub(super) fn lend<'a>(
+    act: &'a Arc<Activation>,
+    g: &'a mut dyn AnyGrain,
     has_more: bool,
 ) -> BoxFuture<'a, Result<(), EndReason>> {
     Box::pin(async move {
@@ -53,14 +55,14 @@ pub(super) fn lend<'a, G: Grain>(
     })
 }
 
-struct LentGrain<'a, G: Grain> {
-    act: &'a Arc<Activation<G>>,
-    g: &'a mut G,
+struct LentGrain<'a> {
+    act: &'a Arc<Activation>,
+    g: &'a mut dyn AnyGrain,
     has_more: bool,
     has_panicked: bool,
 }
 
-impl<G: Grain> LentGrain<'_, G> {
+impl LentGrain<'_> {
     /// The hooks have seen a call in the mailbox already, and hear its end when it is answered.
     fn ask_hooks(&self, call: &Envelope, cause: Cause) -> Result<Option<HookedTurn>, PlatformError> {
         let (hooks, cause) = match (&self.act.host.hooks, cause) {
@@ -101,15 +103,16 @@ impl<G: Grain> LentGrain<'_, G> {
         }
         let name = act.host.method(method).map_or("", |info| info.name);
         let around = Around::of(act, &mut header, name, running);
-        let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
-        if Marks::of::<G::Service>(method).once == Some(OnceMark::ByArgument) {
+        let (ctx, (reply, mut answer)) = (AnyCtx::lent(act.clone(), header, cause), oneshot::channel());
+        let service = act.host.grain.service;
+        if service.marks_of(method).once == Some(OnceMark::ByArgument) {
             ctx.note(Note::NamedByArgument);
         }
         let report = |fields| act.host.deps.commits.drops().note_skipped(act.host.ty.as_str(), name, fields);
         let outcome =
-            match caught_now(|| skipped::during(|| G::Service::decode(method, args, reply.into()), report)) {
-                Ok(Ok(msg)) => {
-                    self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, around.as_deref(), name);
+            match caught_now(|| skipped::during(|| (service.decode)(method, args, reply.into()), report)) {
+                Ok(Ok(mut msg)) => {
+                    self.has_panicked |= exclusive_turn!(ctx, self.g, &mut msg, around.as_deref(), name);
                     answer.try_recv().map_err(|_| unanswered())
                 }
                 Ok(Err((kind, _))) => Err(kind),
@@ -123,7 +126,7 @@ impl<G: Grain> LentGrain<'_, G> {
     }
 }
 
-impl<G: Grain> Lent for LentGrain<'_, G> {
+impl Lent for LentGrain<'_> {
     fn visit(&mut self, see: Visitor<'_>) {
         saving::visit(self.g, see);
     }
@@ -138,11 +141,7 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
     }
 
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>> {
-        if saving::is_dirty(self.g) {
-            Box::pin(saving::flush(self.act, self.g))
-        } else {
-            Box::pin(async { Ok(()) })
-        }
+        if self.g.is_dirty() { Box::pin(saving::flush(self.act, self.g)) } else { Box::pin(async { Ok(()) }) }
     }
 
     fn is_wanted(&self) -> bool {

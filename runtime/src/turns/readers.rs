@@ -12,8 +12,7 @@ use millet_core::limits;
 
 use super::turn::{Read, read_turn, refuse};
 use crate::{
-    Grain, Hosted,
-    activation::{Activation, Batch, flags::Flag},
+    activation::{Activation, Batch, any_grain::AnyGrain, flags::Flag},
     calling::message::{Message, is_reentrant},
 };
 
@@ -24,11 +23,11 @@ const BUDGET: usize = limits::TURN_BUDGET as usize;
 
 /// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked. The first, `lead`, is polled
 /// in place, because most end without waiting and then none can join. `batch` is the run's current batch.
-pub(crate) async fn readers<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &G,
+pub(crate) async fn readers(
+    act: &Arc<Activation>,
+    g: &dyn AnyGrain,
     mut lead: Pin<&mut (impl Future<Output = Read> + Send)>,
-    batch: &mut Batch<G>,
+    batch: &mut Batch,
 ) -> bool {
     let mut panicked = match poll_fn(|cx| Poll::Ready(lead.as_mut().poll(cx))).await {
         Poll::Ready(ended) => return ended.panicked,
@@ -86,12 +85,7 @@ pub(crate) async fn readers<G: Grain>(
 /// The shared messages that may join the running turns: those ahead of the first exclusive message, and re-entrant calls,
 /// which would deadlock behind it. `all` is false after a panic: then only re-entrant calls join, or the running turns
 /// would never end. If the result is empty, `waker` is registered for the next message.
-fn join<G: Grain>(
-    act: &Arc<Activation<G>>,
-    room: usize,
-    all: bool,
-    waker: &Waker,
-) -> Vec<Message<G::Service>> {
+fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Message> {
     loop {
         let mut taken = take_readers(act, room, all, waker).into_iter();
         if taken.len() == 0 {
@@ -102,7 +96,7 @@ fn join<G: Grain>(
             let now = act.host.deps.clock.boottime();
             match act.lease_status_at(now).admits(now, message.header.deadline) {
                 Ok(()) => {
-                    let info = G::Service::info(&message.msg);
+                    let info = message.msg.info;
                     if act.mark_turn(info.id, &mut message.header, now)
                         && let Some(hooks) = &act.host.hooks
                         && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
@@ -128,16 +122,10 @@ fn join<G: Grain>(
 }
 
 /// Takes the messages that may join; leaves a waker if there are none.
-fn take_readers<G: Grain>(
-    act: &Arc<Activation<G>>,
-    room: usize,
-    all: bool,
-    waker: &Waker,
-) -> Vec<Message<G::Service>> {
-    let shared = |m: &Message<G::Service>| G::Service::info(&m.msg).shared;
-    let reentrant = |m: &Message<G::Service>| {
-        shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key)
-    };
+fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Message> {
+    let shared = |m: &Message| m.msg.info.shared;
+    let reentrant =
+        |m: &Message| shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key);
     let all = all && !act.flags.has(Flag::System);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();

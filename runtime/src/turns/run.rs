@@ -34,7 +34,7 @@ use std::{
 };
 
 use millet_collections::slab::SlabKey;
-use millet_core::{BootTime, BoxFuture, RequestId, Service as _, limits, wait::yield_once, world::Spawner};
+use millet_core::{BootTime, BoxFuture, RequestId, limits, wait::yield_once, world::Spawner};
 
 use super::{
     around::Around,
@@ -44,15 +44,19 @@ use super::{
     turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
 };
 use crate::{
-    Ctx, EndReason, Grain, Hosted,
+    EndReason,
     activation::{
-        Activation, Batch, Runnable,
+        Activation, Batch, Runs,
+        any_ctx::AnyCtx,
+        any_grain::AnyGrain,
         fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
         queues::Next,
     },
-    calling::message::{FirstPoll, Header, Message},
-    grain::ctx::{Fire, Work},
+    calling::{
+        header::Header,
+        message::{FirstPoll, Message},
+    },
     lifecycle::{
         end, start,
         start::{Created, Progress},
@@ -64,18 +68,14 @@ use crate::{
 /// twice as long. A yield in its place gains nothing, because it wakes another thread.
 const GATHER_SPINS: u32 = 512;
 
-impl<G: Grain> Runnable for G {
-    type Service = G::Service;
-    type Work = Work<G>;
-    type Fire = Fire<G>;
-
+impl Runs for Activation {
     /// The first poll may happen here. What is not ready then goes to the spawner.
     #[inline(never)]
     fn start_run(
-        act: Arc<Activation<G>>,
+        act: Arc<Activation>,
         spawner: &dyn Spawner,
-        grain: Option<Box<G>>,
-        first: Option<Message<G::Service>>,
+        grain: Option<Box<dyn AnyGrain>>,
+        first: Option<Message>,
         poll: FirstPoll<'_>,
     ) {
         if spawner.is_elsewhere() {
@@ -86,7 +86,7 @@ impl<G: Grain> Runnable for G {
     }
 
     /// Most timers' runs have this one turn, so it goes past the system queue and the loop of `turns`.
-    fn timer_run(act: Arc<Activation<G>>, mut g: Box<G>, timer: SlabKey) -> BoxFuture<'static, ()> {
+    fn timer_run(act: Arc<Activation>, mut g: Box<dyn AnyGrain>, timer: SlabKey) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let turn = watching_mailbox(&act, pin!(timer_turn(&act, &mut *g, timer)), || ()).await;
             if let Err(end) = turn {
@@ -98,24 +98,24 @@ impl<G: Grain> Runnable for G {
     }
 }
 
-/// As [`Runnable::start_run`] for the most common case, a local call of an idle grain.
+/// As [`Runs::start_run`] for the most common case, a local call of an idle grain.
 #[inline(always)]
-pub(crate) fn start_call<G: Grain>(
-    act: Arc<Activation<G>>,
+pub(crate) fn start_call(
+    act: Arc<Activation>,
     spawner: &dyn Spawner,
-    g: Box<G>,
-    message: Message<G::Service>,
+    g: Box<dyn AnyGrain>,
+    message: Message,
     now: BootTime,
 ) {
     if may_poll_here(spawner) && may_run(&act, &message, now) {
         poll_here(
             spawner,
-            G::Service::NAME,
+            act.host.grain.service.name,
             #[inline(always)]
             || first_turn(act, g, message, now),
         );
     } else {
-        G::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
+        Activation::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
     }
 }
 
@@ -127,23 +127,25 @@ pub(crate) fn may_poll_here(spawner: &dyn Spawner) -> bool {
 
 /// Starts the run of an activation that has come as far as `create`. The caller has asked [`may_poll_here`].
 #[inline(never)]
-pub(crate) fn start_created<G: Grain>(
-    act: Arc<Activation<G>>,
+pub(crate) fn start_created(
+    act: Arc<Activation>,
     spawner: &dyn Spawner,
-    created: Result<Created<G>, String>,
-    message: Message<G::Service>,
+    created: Result<Created, String>,
+    message: Message,
 ) {
-    poll_here(spawner, G::Service::NAME, || first_run(act, Some(message), Progress::Created(created)));
+    poll_here(spawner, act.host.grain.service.name, || {
+        first_run(act, Some(message), Progress::Created(created))
+    });
 }
 
 /// Starts a run from a foreign thread. Enters the node's tokio runtime, so that the turn's timers do not end with the
 /// caller's.
 #[cold]
-fn start_away<G: Grain>(
-    act: Arc<Activation<G>>,
+fn start_away(
+    act: Arc<Activation>,
     spawner: &dyn Spawner,
-    grain: Option<Box<G>>,
-    first: Option<Message<G::Service>>,
+    grain: Option<Box<dyn AnyGrain>>,
+    first: Option<Message>,
     poll: FirstPoll<'_>,
 ) {
     let mut all = Some((act, grain, first));
@@ -155,43 +157,43 @@ fn start_away<G: Grain>(
 }
 
 #[inline(always)]
-fn start_here<G: Grain>(
-    act: Arc<Activation<G>>,
+fn start_here(
+    act: Arc<Activation>,
     spawner: &dyn Spawner,
-    grain: Option<Box<G>>,
-    first: Option<Message<G::Service>>,
+    grain: Option<Box<dyn AnyGrain>>,
+    first: Option<Message>,
     poll: FirstPoll<'_>,
 ) {
+    let name = act.host.grain.service.name;
     let now = match poll {
         FirstPoll::Inline(now) if DEPTH.get() < limits::INLINE_DEPTH => now,
         FirstPoll::Inline(_) | FirstPoll::Spawned => {
             note_woken_task();
-            return spawner.spawn(G::Service::NAME, later(act, grain, first));
+            return spawner.spawn(name, later(act, grain, first));
         }
         FirstPoll::Apart(_) => return start_apart(act, spawner, grain, first),
-        FirstPoll::With(others) => return others.add(G::Service::NAME, later(act, grain, first)),
+        FirstPoll::With(others) => return others.add(name, later(act, grain, first)),
     };
     match (grain, first) {
         (Some(g), Some(message)) if may_run(&act, &message, now) => {
-            poll_here(spawner, G::Service::NAME, || first_turn(act, g, message, now));
+            poll_here(spawner, name, || first_turn(act, g, message, now));
         }
-        (Some(g), first) => poll_here(spawner, G::Service::NAME, || run(act, g, first)),
-        (None, first) => {
-            poll_here(spawner, G::Service::NAME, || first_run(act, first, Progress::Unclaimed(Some(now))))
-        }
+        (Some(g), first) => poll_here(spawner, name, || run(act, g, first)),
+        (None, first) => poll_here(spawner, name, || first_run(act, first, Progress::Unclaimed(Some(now)))),
     }
 }
 
 /// Spawns the run of a call, and measures its first poll.
 #[inline(never)]
-fn start_apart<G: Grain>(
-    act: Arc<Activation<G>>,
+fn start_apart(
+    act: Arc<Activation>,
     spawner: &dyn Spawner,
-    grain: Option<Box<G>>,
-    first: Option<Message<G::Service>>,
+    grain: Option<Box<dyn AnyGrain>>,
+    first: Option<Message>,
 ) {
+    let name = act.host.grain.service.name;
     let (host, was_idle) = (act.host.clone(), grain.is_some());
-    let mut method = first.as_ref().map(|message| G::Service::info(&message.msg).id);
+    let mut method = first.as_ref().map(|message| message.msg.info.id);
     let may_be_long = method.is_some_and(|method| !host.meter.is_short(method));
     let mut run = later(act, grain, first);
     let measured = poll_fn(move |cx| {
@@ -207,7 +209,7 @@ fn start_apart<G: Grain>(
         polled
     });
     note_woken_task();
-    spawner.spawn(G::Service::NAME, Box::pin(measured));
+    spawner.spawn(name, Box::pin(measured));
     if may_be_long {
         // A second thread wakes up. If the turn blocks, that one looks after the timers and sockets.
         spawner.share_woken();
@@ -216,10 +218,10 @@ fn start_apart<G: Grain>(
 
 /// A run whose first poll happens on another task.
 #[inline(never)]
-fn later<G: Grain>(
-    act: Arc<Activation<G>>,
-    grain: Option<Box<G>>,
-    first: Option<Message<G::Service>>,
+fn later(
+    act: Arc<Activation>,
+    grain: Option<Box<dyn AnyGrain>>,
+    first: Option<Message>,
 ) -> BoxFuture<'static, ()> {
     match (grain, first) {
         // A tell takes the general loop instead: more tells usually follow, and no caller waits for it.
@@ -256,53 +258,45 @@ fn poll_here<F: Future<Output = ()> + Send + 'static>(
 /// The turn of a message that finds its grain idle. Most end within the first poll, so this future holds one turn only
 /// and leaves the rest to `turns`. The entry check passed at `now`.
 #[inline(always)]
-fn first_turn<G: Grain>(
-    act: Arc<Activation<G>>,
-    mut g: Box<G>,
-    mut message: Message<G::Service>,
+fn first_turn(
+    act: Arc<Activation>,
+    mut g: Box<dyn AnyGrain>,
+    mut message: Message,
     now: BootTime,
 ) -> impl Future<Output = ()> + Send {
-    let info = G::Service::info(&message.msg);
+    let info = message.msg.info;
     act.mark_turn(info.id, &mut message.header, now);
     let around = Around::begin(&act, &mut message.header, info.name);
-    let (shared, msg) = (info.shared, message.msg);
-    let ctx = Ctx::new(act, message.header, shared);
+    let (shared, mut msg) = (info.shared, message.msg);
+    let ctx = AnyCtx::new(act, message.header, shared);
     async move {
         let panicked = if shared {
-            let lead = pin!(shared_turn(&ctx, &g, msg, around, info.name));
-            let mut none = Batch::<G>::new();
-            let turns = pin!(readers(ctx.activation(), &g, lead, &mut none));
+            let lead = pin!(shared_turn(&ctx, &*g, &mut msg, around, info.name));
+            let mut none = Batch::new();
+            let turns = pin!(readers(ctx.activation(), &*g, lead, &mut none));
             watching_mailbox(ctx.activation(), turns, || ()).await
         } else {
             let around = around; // It ends with this turn, not with the run.
-            exclusive_turn!(ctx, &mut *g, msg, around.as_deref(), info.name, || ())
+            exclusive_turn!(ctx, *g, &mut msg, around.as_deref(), info.name, || ())
         };
         let act = ctx.activation();
         if let Some(end) = ended(act, panicked) {
             return Box::pin(end::deactivate(act, g, end)).await;
         }
         if let Some(g) = act.rest(g) {
-            Box::pin(turns(ctx, g, Batch::<G>::new(), Some((info.name, now)))).await;
+            Box::pin(turns(ctx, g, Batch::new(), Some((info.name, now)))).await;
         }
     }
 }
 
 /// Runs an active grain until both queues are empty.
-fn run<G: Grain>(
-    act: Arc<Activation<G>>,
-    g: Box<G>,
-    first: Option<Message<G::Service>>,
-) -> impl Future<Output = ()> {
-    let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
-    turns(ctx, g, Batch::<G>::from_iter(first), None)
+fn run(act: Arc<Activation>, g: Box<dyn AnyGrain>, first: Option<Message>) -> impl Future<Output = ()> {
+    let ctx = AnyCtx::new(act, Header::background(BootTime(0), RequestId(0)), false);
+    turns(ctx, g, Batch::from_iter(first), None)
 }
 
 /// Activates the grain, and runs until both queues are empty.
-async fn first_run<G: Grain>(
-    act: Arc<Activation<G>>,
-    mut first: Option<Message<G::Service>>,
-    progress: Progress<G>,
-) {
+async fn first_run(act: Arc<Activation>, mut first: Option<Message>, progress: Progress) {
     let mut return_to_mailbox = || {
         if let Some(message) = first.take() {
             act.return_to_mailbox(&mut [message].into());
@@ -325,7 +319,7 @@ async fn first_run<G: Grain>(
 }
 
 /// Carries out the steps of [`Schedule`] until both queues are empty or the activation ends.
-async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, last: LastTurn) {
+async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last: LastTurn) {
     let mut schedule = Schedule::after(last);
     let end = loop {
         let act = ctx.activation();
@@ -336,7 +330,7 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
             Step::System => {
                 act.return_to_mailbox(&mut batch);
                 if let Err(end) =
-                    watching_mailbox(act, Box::pin(system_queue(act, &mut g)).as_mut(), || ()).await
+                    watching_mailbox(act, Box::pin(system_queue(act, &mut *g)).as_mut(), || ()).await
                 {
                     break end;
                 }
@@ -353,7 +347,7 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                 }
             },
             Step::Message => {
-                let method = batch.front().map(|message| G::Service::info(&message.msg).id);
+                let method = batch.front().map(|message| message.msg.info.id);
                 if let Some(stored) = act.commits_before(method) {
                     act.return_to_mailbox(&mut batch);
                     if watching_mailbox(act, stored, || ()).await.is_err() {
@@ -372,7 +366,7 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                     batch.push_front(message);
                     break why_lease_ended(act);
                 }
-                let info = G::Service::info(&message.msg);
+                let info = message.msg.info;
                 if act.mark_turn(info.id, &mut message.header, now)
                     && let Some(hooks) = &act.host.hooks
                     && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
@@ -383,13 +377,13 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                 }
                 schedule.started(info.name, now, message.header.one_way, message.header.wakes_a_lane());
                 let panicked = if info.shared {
-                    let lead = pin!(read_turn(act, &g, message));
-                    watching_mailbox(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
+                    let lead = pin!(read_turn(act, &*g, message));
+                    watching_mailbox(act, pin!(readers(act, &*g, lead, &mut batch)), || ()).await
                 } else {
                     let around = Around::begin(act, &mut message.header, info.name);
                     ctx.next(message.header);
                     let act = ctx.activation();
-                    exclusive_turn!(ctx, &mut *g, message.msg, around.as_deref(), info.name, || act
+                    exclusive_turn!(ctx, *g, &mut message.msg, around.as_deref(), info.name, || act
                         .return_to_mailbox(&mut batch))
                 };
                 if let Some(end) = ended(ctx.activation(), panicked) {

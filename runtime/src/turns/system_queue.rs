@@ -10,14 +10,16 @@ use super::{
     turn::{may_start, settled},
 };
 use crate::{
-    Ctx, EndReason, Grain,
+    EndReason,
     activation::{
         Activation,
+        any_ctx::AnyCtx,
+        any_grain::AnyGrain,
         cold::System,
         flags::Flag,
         panics::{answer_panic, drop_caught, run_caught, save_caught},
     },
-    calling::message::Header,
+    calling::header::Header,
     checks::LeaseStatus,
     state::{saving, show},
     unwind::caught,
@@ -28,7 +30,7 @@ const AHEAD: usize = 16;
 
 /// Runs up to [`AHEAD`] system queue items. The run must have returned its batch to the mailbox. An error ends the
 /// activation.
-pub(crate) async fn system_queue<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), EndReason> {
+pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
         if item.is_optional_end() && items.iter().any(|other| !other.is_optional_end()) {
@@ -49,10 +51,10 @@ pub(crate) async fn system_queue<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) 
     Ok(())
 }
 
-async fn system_item<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
-    item: System<G>,
+async fn system_item(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
+    item: System,
     has_more: bool,
 ) -> Result<(), EndReason> {
     match item {
@@ -101,9 +103,9 @@ async fn system_item<G: Grain>(
 }
 
 /// Runs a due timer, and arms it again if it repeats. An error ends the activation.
-pub(super) async fn timer_turn<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+pub(super) async fn timer_turn(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     id: SlabKey,
 ) -> Result<(), EndReason> {
     // The timer may be cancelled during these waits.
@@ -116,14 +118,14 @@ pub(super) async fn timer_turn<G: Grain>(
 }
 
 /// Runs the turn of a timer or continuation, and saves what it changed. The entry check passed at `now`.
-async fn background_turn<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &mut G,
+async fn background_turn(
+    act: &Arc<Activation>,
+    g: &mut dyn AnyGrain,
     now: BootTime,
-    work: impl for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send,
+    work: impl for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send,
 ) -> Result<(), EndReason> {
     act.mark_background(now);
-    let ctx = Ctx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
+    let ctx = AnyCtx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
     // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
     let ran = caught(async { work(g, &ctx).await }).await;
     act.between_turns();
@@ -136,10 +138,10 @@ async fn background_turn<G: Grain>(
     }
     let needs_save = || {
         ctx.note_cause(g, "(timer or continuation)");
-        saving::is_dirty(g) || saving::note_turn(act)
+        g.is_dirty() || saving::note_turn(act)
     };
     if !run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
         return Ok(());
     }
-    Box::pin(save_caught(act, saving::settle(act, g, ctx.deadline()))).await
+    Box::pin(save_caught(act, saving::settle(act, g, ctx.header.deadline))).await
 }

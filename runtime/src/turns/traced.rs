@@ -4,17 +4,13 @@
 use millet_core::trace::{TRACEPARENT, TRACESTATE, TraceParent};
 use tracing::Span;
 
-use crate::{Grain, activation::Activation, calling::message::Header};
+use crate::{activation::Activation, calling::header::Header};
 
 /// The `tracing` target of turn spans. Enable it to record them.
 pub const TARGET: &str = "millet::turn";
 
 /// The span of a turn that is about to start, if its caller traces and a subscriber records.
-pub(super) fn begin<G: Grain>(
-    act: &Activation<G>,
-    header: &mut Header,
-    method: &'static str,
-) -> Option<Span> {
+pub(super) fn begin(act: &Activation, header: &mut Header, method: &'static str) -> Option<Span> {
     let caller = TraceParent::of(header.trail.context()?).filter(TraceParent::is_sampled)?;
     if !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return None;

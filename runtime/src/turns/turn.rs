@@ -12,9 +12,13 @@ use millet_core::{BootTime, ErrorKind, MethodId};
 
 use super::{around::Around, schedule::LastTurn};
 use crate::{
-    Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{Activation, fence::why_lease_ended, flags::Flag, panics::answer_panic},
+    EndReason,
+    activation::{
+        Activation, any_ctx::AnyCtx, any_grain::AnyGrain, fence::why_lease_ended, flags::Flag,
+        panics::answer_panic,
+    },
     calling::{
+        erased::AnyMsg,
         message::{Blocker, Message},
         origin::frozen,
     },
@@ -28,26 +32,22 @@ pub(crate) struct Read {
     pub(super) wakes_a_lane: bool,
 }
 
-pub(crate) async fn read_turn<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &G,
-    mut message: Message<G::Service>,
-) -> Read {
-    let name = G::Service::info(&message.msg).name;
+pub(crate) async fn read_turn(act: &Arc<Activation>, g: &dyn AnyGrain, mut message: Message) -> Read {
+    let name = message.msg.info.name;
     let around = Around::begin(act, &mut message.header, name);
-    let ctx = Ctx::new(act.clone(), message.header, true);
-    shared_turn(&ctx, g, message.msg, around, name).await
+    let ctx = AnyCtx::new(act.clone(), message.header, true);
+    shared_turn(&ctx, g, &mut message.msg, around, name).await
 }
 
 /// Runs a shared turn.
-pub(crate) async fn shared_turn<G: Grain>(
-    ctx: &Ctx<G>,
-    g: &G,
-    msg: <G::Service as Hosted>::Msg,
+pub(crate) async fn shared_turn(
+    ctx: &AnyCtx,
+    g: &dyn AnyGrain,
+    msg: &mut AnyMsg,
     around: Option<Box<Around>>,
     name: &'static str,
 ) -> Read {
-    let mut turn = Caught(pin!(G::Service::read(g, ctx, msg)));
+    let mut turn = Caught(pin!(g.read(ctx, msg)));
     let ended = match around {
         None => turn.await,
         Some(around) => {
@@ -63,12 +63,12 @@ pub(crate) async fn shared_turn<G: Grain>(
 
 /// Whether a turn panicked. If so, answers its callers.
 #[inline]
-pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
+pub(crate) fn has_panicked(ctx: &AnyCtx, ended: Result<(), Panic>, name: &'static str) -> bool {
     ended.map_err(|panic| note_panic(ctx, panic, name)).is_err()
 }
 
 #[cold]
-fn note_panic<G: Grain>(ctx: &Ctx<G>, panic: Panic, name: &'static str) {
+fn note_panic(ctx: &AnyCtx, panic: Panic, name: &'static str) {
     // One piece of stored work counts as one panic at most (T16).
     if ctx.is_stored_work() || ctx.running().is_some_and(|running| running.has_failed_before()) {
         ctx.activation().flags.set(Flag::Excused);
@@ -84,7 +84,7 @@ fn note_panic<G: Grain>(ctx: &Ctx<G>, panic: Panic, name: &'static str) {
 }
 
 /// After a turn: why the activation is over, if it is.
-pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
+pub(crate) fn ended(act: &Activation, panicked: bool) -> Option<EndReason> {
     act.between_turns();
     if panicked {
         Some(EndReason::Panicked)
@@ -99,7 +99,7 @@ pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<End
 /// that the method's future is built in its caller's: the state of an `async fn` would cost as much as a short method.
 macro_rules! exclusive_turn {
     ($ctx:expr, $grain:expr, $msg:expr, $around:expr, $name:expr $(, $on_wait:expr)?) => {{
-        let method = std::pin::pin!(<G::Service as $crate::Dispatch<G>>::write($grain, &$ctx, $msg));
+        let method = std::pin::pin!($grain.write(&$ctx, $msg));
         let turn = $crate::turns::turn::poll_exclusive(&$ctx, method, $around, $name);
         $(let turn = $crate::activation::fence::watching_mailbox($ctx.activation(), turn, $on_wait);)?
         turn.await
@@ -108,8 +108,8 @@ macro_rules! exclusive_turn {
 pub(super) use exclusive_turn;
 
 #[inline(always)]
-pub(super) fn poll_exclusive<G: Grain>(
-    ctx: &Ctx<G>,
+pub(super) fn poll_exclusive(
+    ctx: &AnyCtx,
     mut method: Pin<&mut (impl Future<Output = ()> + Send)>,
     around: Option<&Around>,
     name: &'static str,
@@ -129,22 +129,22 @@ pub(super) fn poll_exclusive<G: Grain>(
 
 /// Whether a message that finds its grain idle may start at once, which asks no hook. `now` was read just before.
 #[inline]
-pub(super) fn may_run<G: Grain>(act: &Activation<G>, message: &Message<G::Service>, now: BootTime) -> bool {
+pub(super) fn may_run(act: &Activation, message: &Message, now: BootTime) -> bool {
     act.flags.is_empty()
         && act.host.hooks.is_none()
         && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
-        && act.commits_before(Some(G::Service::info(&message.msg).id)).is_none()
+        && act.commits_before(Some(message.msg.info.id)).is_none()
 }
 
 /// Answers a message that failed the entry check. Returns the message instead if the activation has ended.
 #[cold]
-pub(super) fn refuse<G: Grain>(
-    act: &Activation<G>,
-    message: Message<G::Service>,
+pub(super) fn refuse(
+    act: &Activation,
+    message: Message,
     why: NotAdmitted,
     last: LastTurn,
     now: BootTime,
-) -> Option<Message<G::Service>> {
+) -> Option<Message> {
     let kind = match why {
         NotAdmitted::Ended => return Some(message),
         NotAdmitted::Frozen => frozen(),
@@ -161,7 +161,7 @@ pub(super) fn refuse<G: Grain>(
 }
 
 /// Waits until work that is no call may see the grain.
-pub(super) async fn settled<G: Grain>(act: &Activation<G>) -> Result<(), EndReason> {
+pub(super) async fn settled(act: &Activation) -> Result<(), EndReason> {
     match act.commits_before(None) {
         Some(stored) => stored.await.map_err(|_| EndReason::SaveFailed),
         None => Ok(()),
@@ -169,7 +169,7 @@ pub(super) async fn settled<G: Grain>(act: &Activation<G>) -> Result<(), EndReas
 }
 
 /// No turn starts in a frozen session. Returns the time at which one may.
-pub(super) async fn may_start<G: Grain>(act: &Activation<G>) -> Result<BootTime, EndReason> {
+pub(super) async fn may_start(act: &Activation) -> Result<BootTime, EndReason> {
     let clock = &act.host.deps.clock;
     let now = clock.boottime();
     if act.lease_status_at(now) == LeaseStatus::Valid {

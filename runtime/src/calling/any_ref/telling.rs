@@ -4,44 +4,41 @@ use std::sync::Arc;
 
 use millet_core::{Envelope, ErrorKind, PlatformError};
 
-use super::{GrainRef, Target, taken_back};
+use super::{AnyRef, Target};
 use crate::{
-    Hosted, HostedMethod, Reply,
     backlog::Weight,
     calling::{
-        message::{Header, Message},
+        binding::NotDelivered,
+        erased::AnyMsg,
+        header::Header,
+        message::Message,
         origin::{Origin, frozen},
         tell::Source,
     },
     checks::LeaseStatus,
 };
 
-impl<S: Hosted> GrainRef<S> {
-    /// Sends without waiting for a reply, at most once. `Ok` means that the tell was accepted here or is on its way. A
-    /// later loss is counted and logged (R29). One sender's tells to one grain keep their order, unless a node fails. A
-    /// later call may overtake a tell while the grain is found or moves.
-    ///
-    /// # Errors
-    /// Why the tell was refused before it left. It will not run.
-    pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
+impl AnyRef {
+    /// Sends `msg`, whose arguments keep about `heap_bytes` on the heap.
+    pub(in crate::calling) fn tell(&self, mut msg: AnyMsg, heap_bytes: usize) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let (request, deadline, trail) = self.prepare::<M>(to, now, true)?;
+        let (request, deadline, trail) = self.prepare(to, msg.info, now, true)?;
         let mut header = Header::local(request, now, deadline, trail, true);
         if let Some(origin) = self.origin.as_ref().filter(|origin| !origin.is_open()) {
             return self
-                .tell_gated(origin, self.envelope::<M>(to, &args, &header))
+                .tell_gated(origin, self.envelope(to, &mut msg, &header))
                 .map_err(|error| self.tell_refused(to, error));
         }
         let outbox = &self.binding.deps.outbox;
         let has_none_away = || outbox.is_quiet(now) || !outbox.has_line(&to.id(), now);
         let Some(host) = self.binding.host.as_ref().filter(|_| has_none_away()) else {
-            return self.tell_elsewhere::<M>(to, args, header);
+            return self.tell_elsewhere(to, msg, header);
         };
-        header.weight = Weight::of(M::heap_bytes(&args));
-        host.tell(to.key, Message::new(header, M::into_msg(args, Reply::nobody()))).or_else(|back| {
-            let (args, header) = taken_back::<M>(*back).map_err(|error| self.tell_refused(to, error))?;
-            self.tell_elsewhere::<M>(to, args, header)
+        header.weight = Weight::of(heap_bytes);
+        host.tell(to.key, Message::new(header, msg)).or_else(|back| match *back {
+            (NotDelivered::Elsewhere, message) => self.tell_elsewhere(to, message.msg, message.header),
+            (NotDelivered::Refused(kind), _) => Err(self.tell_refused(to, kind.into())),
         })
     }
 
@@ -61,20 +58,15 @@ impl<S: Hosted> GrainRef<S> {
 
     /// Sends a tell through the directory.
     #[inline(never)]
-    fn tell_elsewhere<M: HostedMethod<Service = S>>(
-        &self,
-        to: Target<'_>,
-        args: M::Args,
-        header: Header,
-    ) -> Result<(), PlatformError> {
-        self.envelope::<M>(to, &args, &header)
+    fn tell_elsewhere(&self, to: Target<'_>, mut msg: AnyMsg, header: Header) -> Result<(), PlatformError> {
+        self.envelope(to, &mut msg, &header)
             .and_then(|envelope| self.binding.deps.send_away(envelope, Source::Sender))
             .map_err(|kind| self.tell_refused(to, kind.into()))
     }
 
     #[cold]
     fn tell_refused(&self, to: Target<'_>, error: PlatformError) -> PlatformError {
-        self.origin.iter().for_each(|origin| origin.note_fault(&error));
+        self.note_fault(&error);
         error.at(&to.id())
     }
 }

@@ -17,11 +17,11 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    pub(super) fn state<T: RowValue>() -> Self {
+    pub(crate) fn state<T: RowValue>() -> Self {
         Self { value: Tracer::of::<T>(), reads_key: None }
     }
 
-    pub(super) fn table<K: RowKey, V: RowValue>() -> Self {
+    pub(crate) fn table<K: RowKey, V: RowValue>() -> Self {
         Self { value: Tracer::of::<V>(), reads_key: Some(|parts| K::read(parts).is_some()) }
     }
 

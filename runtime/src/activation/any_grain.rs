@@ -1,0 +1,49 @@
+//! A grain without its Rust type.
+//!
+//! Everything that runs a grain is compiled once, in this crate. It holds a `Box<dyn AnyGrain>`, and a [`GrainTable`] for
+//! what a type can do without a grain. `grain::erase` implements both for every [`Grain`](crate::Grain), and that is
+//! about all the code that a user's crate gets for one more grain type.
+
+use std::{any::Any, sync::Arc};
+
+use millet_commit::fields::field::Visitor;
+use millet_core::{BoxFuture, Key};
+use smallbox::SmallBox;
+
+use super::{any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
+use crate::calling::erased::{AnyMsg, ServiceTable};
+
+/// The future of a method, which is as large as that of the service's largest. Up to 256 bytes lie in the run's own future.
+pub(crate) type MethodFuture<'a> = SmallBox<dyn Future<Output = ()> + Send + 'a, [u128; 16]>;
+
+/// A piece of work that runs as an exclusive turn.
+pub(crate) type Work = Box<dyn for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send>;
+
+/// What a timer runs.
+pub(crate) type Fire =
+    Box<dyn for<'a> Fn(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send + Sync>;
+
+/// The methods of [`Grain`](crate::Grain) and [`Dispatch`](crate::Dispatch), where they are documented. A message is one
+/// of the grain's service, and is empty afterwards.
+pub(crate) trait AnyGrain: Any + Send + Sync {
+    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a>;
+    fn read<'a>(&'a self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a>;
+    fn persist(&mut self, see: Visitor<'_>);
+    /// Whether a turn that ends now has something to save or to arm.
+    fn is_dirty(&mut self) -> bool;
+    fn activate<'a>(&'a mut self, ctx: &'a AnyCtx) -> BoxFuture<'a, Result<(), String>>;
+    fn deactivate<'a>(&'a mut self, ctx: &'a AnyCtx, why: EndReason) -> BoxFuture<'a, ()>;
+    fn pack_memory(&mut self, memory: &mut PackedMemory) -> Result<(), String>;
+    fn unpack_memory(&mut self, memory: &PackedMemory) -> Result<(), String>;
+}
+
+/// A new grain, and the states that it has declared.
+pub(crate) type Made = (Box<dyn AnyGrain>, Vec<Arc<Slot>>);
+
+/// The constants and functions of a grain type.
+#[derive(Clone, Copy)]
+pub(crate) struct GrainTable {
+    pub(crate) service: &'static ServiceTable,
+    pub(crate) migrates: bool,
+    pub(crate) create: fn(&Key, &dyn Source) -> Made,
+}

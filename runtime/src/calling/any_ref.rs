@@ -1,0 +1,233 @@
+//! A reference to a grain, without the type of its service. It delivers to the mailbox if the grain is here, and hands the
+//! message to the directory if not.
+//!
+//! Local calls move the value; remote calls encode it once. They differ only in speed. This file makes a message's header;
+//! `asking` sends calls, and `telling` tells.
+
+mod asking;
+mod telling;
+
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use millet_core::{
+    BootTime, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, MethodInfo, PlatformError, RequestId,
+    limits, marks::OnceMark,
+};
+
+use super::{
+    binding::Binding,
+    erased::AnyMsg,
+    header::{Header, Trail, merged},
+    message::check_chain,
+    origin::{Ids, Origin},
+};
+
+/// What a [`GrainRef`](crate::GrainRef) wraps. Its methods are documented there.
+#[derive(Clone)]
+pub(crate) struct AnyRef {
+    binding: Arc<Binding>,
+    /// The grain's key, or why there can be no such grain.
+    key: Result<Key, PlatformError>,
+    origin: Option<Arc<Origin>>,
+    limit: Duration,
+    /// No turn runs on the caller's stack.
+    is_apart: bool,
+    has_retries: bool,
+    context: Vec<(String, String)>,
+}
+
+impl AnyRef {
+    #[inline]
+    pub(crate) fn new(
+        binding: Arc<Binding>,
+        key: Result<Key, ErrorKind>,
+        origin: Option<Arc<Origin>>,
+    ) -> Self {
+        let key = key.map_err(PlatformError::new).and_then(|key| {
+            let is_valid = binding.ty.is_ok() && key.kind() == binding.service.keys;
+            if is_valid { Ok(key) } else { Err(no_such_grain(&binding, key)) }
+        });
+        Self {
+            binding,
+            key,
+            origin,
+            limit: limits::DEFAULT_DEADLINE,
+            is_apart: false,
+            has_retries: false,
+            context: Vec::new(),
+        }
+    }
+
+    /// For one of many calls, whose turns are to use all cores.
+    pub(super) fn apart(self) -> Self {
+        Self { is_apart: true, ..self }
+    }
+
+    pub(super) fn with_deadline(self, limit: Duration) -> Self {
+        Self { limit: limit.min(limits::MAX_DEADLINE), ..self }
+    }
+
+    pub(super) fn with_retries(&self) -> Self {
+        Self { has_retries: true, ..self.clone() }
+    }
+
+    pub(super) fn with_context(mut self, name: String, value: String) -> Self {
+        self.context.push((name, value));
+        self
+    }
+
+    pub(super) fn detached(mut self) -> Self {
+        self.origin = self.origin.map(|o| {
+            Arc::new(Origin {
+                grain: o.grain.clone(),
+                deadline: BootTime::NEVER,
+                request: self.binding.deps.fresh_request(),
+                trail: Trail::new(Chain(None), o.trail.context().cloned()),
+                session: o.session,
+                epoch: o.epoch,
+                fence: o.fence.clone(),
+                calls: 0.into(),
+                refused: 0.into(),
+                ids: Ids::Detached,
+            })
+        });
+        self
+    }
+
+    /// A reference that has the turn's deadline, and nothing else of it.
+    pub(super) fn for_node(&self) -> Self {
+        let until = self.origin.as_ref().map_or(BootTime::NEVER, |origin| origin.deadline);
+        let limit = until.since(self.binding.deps.clock.boottime()).min(self.limit);
+        Self { origin: None, limit, is_apart: true, ..self.clone() }
+    }
+
+    pub(super) fn key(&self) -> Result<&Key, PlatformError> {
+        self.key.as_ref().map_err(Clone::clone)
+    }
+
+    /// Notes whose fault it is if the turn fails with this error (T16).
+    pub(super) fn note_fault(&self, error: &PlatformError) {
+        self.origin.iter().for_each(|origin| origin.note_fault(error));
+    }
+
+    /// What is called, or why it cannot be.
+    #[inline(always)]
+    fn target(&self) -> Result<Target<'_>, PlatformError> {
+        match (&self.binding.ty, &self.key) {
+            (Ok(ty), Ok(key)) => Ok(Target { ty, key }),
+            (Err(kind), _) => Err(kind.clone().into()),
+            (_, Err(error)) => Err(error.clone()),
+        }
+    }
+
+    /// A message's id, deadline and trail. Refuses a call without time, a call cycle, and a context that is too large.
+    /// A whole `Header` would leave the `Result` in overlapping pieces, whose loads stall the processor.
+    #[inline(always)]
+    fn prepare(
+        &self,
+        to: Target<'_>,
+        method: &MethodInfo,
+        now: BootTime,
+        one_way: bool,
+    ) -> Result<(RequestId, BootTime, Trail), PlatformError> {
+        let mut trail = match self.origin.is_none() && self.context.is_empty() {
+            true => Trail::default(),
+            false => self.trail(to, method.shared, one_way).map_err(|kind| {
+                // It has had its position.
+                self.origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
+                to.refused(kind)
+            })?,
+        };
+        let request = match &self.origin {
+            Some(origin) => origin.next_request((to.ty, to.key, method.id), method.shared, &mut trail, now),
+            None => {
+                if self.binding.service.marks_of(method.id).once == Some(OnceMark::ByRequest) {
+                    self.binding.deps.commits.note_fresh_id(method.name);
+                }
+                self.binding.deps.fresh_request()
+            }
+        };
+        // Nobody waits for a tell, so it has a deadline of its own.
+        let inherited = self.origin.as_ref().filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
+        let deadline = now.after(self.limit).min(inherited);
+        // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
+        if deadline <= now && !one_way {
+            return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
+        }
+        Ok((request, deadline, trail))
+    }
+
+    /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.
+    fn trail(&self, to: Target<'_>, shared: bool, one_way: bool) -> Result<Trail, ErrorKind> {
+        let inherited = self.origin.as_ref().map(|origin| &origin.trail);
+        let context = merged(inherited.and_then(Trail::context), &self.context)?;
+        let Some(inherited) = inherited.filter(|_| !one_way) else {
+            return Ok(Trail::new(Chain(None), context));
+        };
+        check_chain(inherited.chain(), to.ty, to.key, shared)?;
+        Ok(if self.context.is_empty() {
+            inherited.clone()
+        } else {
+            Trail::new(inherited.chain().clone(), context)
+        })
+    }
+
+    /// A call made by an activation is an output of it: it leaves only under a valid lease.
+    #[inline]
+    fn leaves_now(&self) -> bool {
+        self.origin.as_ref().is_none_or(|origin| origin.is_open())
+    }
+
+    fn fenced(&self) -> PlatformError {
+        let error = PlatformError::new(ErrorKind::Fenced);
+        match &self.origin {
+            Some(o) => error.at(&o.grain),
+            None => error,
+        }
+    }
+
+    /// Puts the message into wire form, which empties it.
+    #[inline]
+    fn envelope(&self, to: Target<'_>, msg: &mut AnyMsg, header: &Header) -> Result<Envelope, ErrorKind> {
+        let (method, args) = (self.binding.service.encode)(msg)?;
+        Ok(Envelope {
+            target: to.id(),
+            method,
+            args,
+            request: header.request,
+            deadline: header.deadline,
+            chain: header.trail.chain().clone(),
+            sender: self.origin.as_ref().map(|o| o.sender()),
+            grant: None,
+            one_way: header.one_way,
+            context: header.trail.wire_context(),
+        })
+    }
+}
+
+/// Why a reference names no grain.
+#[cold]
+fn no_such_grain(binding: &Binding, key: Key) -> PlatformError {
+    let why = format!("{} has keys of kind {:?}, not {key}", binding.service.name, binding.service.keys);
+    binding.ty.clone().err().unwrap_or(ErrorKind::BadKey { why }).into()
+}
+
+/// The called grain, borrowed. Its `GrainId` is built only for an error or an envelope.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    ty: &'a GrainType,
+    key: &'a Key,
+}
+
+impl Target<'_> {
+    fn id(self) -> GrainId {
+        GrainId::new(self.ty.clone(), self.key.clone())
+    }
+    #[cold]
+    fn refused(self, kind: ErrorKind) -> PlatformError {
+        PlatformError::new(kind).at(&self.id())
+    }
+}

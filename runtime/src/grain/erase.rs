@@ -1,0 +1,76 @@
+//! Erases the type of a grain. This is compiled for every grain type, so keep it short: `cargo xtask weight` counts it.
+
+use std::any::Any;
+
+use millet_commit::fields::field::Visitor;
+use millet_core::{BoxFuture, Key};
+use smallbox::smallbox;
+
+use crate::{
+    Create, Ctx, Dispatch, EndReason, Grain, PackedMemory, Persist,
+    activation::{
+        any_ctx::AnyCtx,
+        any_grain::{AnyGrain, GrainTable, Made, MethodFuture},
+        source::Source,
+    },
+    calling::erased::{AnyMsg, ServiceTable, wrong_type},
+    state::saving::needs_save,
+};
+
+impl GrainTable {
+    pub(crate) const fn of<G: Grain>() -> Self {
+        Self { service: ServiceTable::of::<G::Service>(), migrates: G::MIGRATES, create: create::<G> }
+    }
+}
+
+fn create<G: Grain>(key: &Key, source: &dyn Source) -> Made {
+    let mut c = Create::new(key, source);
+    let grain = Box::new(G::create(&mut c));
+    (grain, c.declared)
+}
+
+impl<G: Grain> AnyGrain for G {
+    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a> {
+        smallbox!(G::Service::write(self, Ctx::of(ctx), msg.take::<G::Service>()))
+    }
+
+    fn read<'a>(&'a self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a> {
+        smallbox!(G::Service::read(self, Ctx::of(ctx), msg.take::<G::Service>()))
+    }
+
+    fn persist(&mut self, see: Visitor<'_>) {
+        Grain::persist(self, &mut Persist(see));
+    }
+
+    // Every exclusive turn asks. Here the compiler sees the fields, and needs no call for each.
+    #[inline]
+    fn is_dirty(&mut self) -> bool {
+        let mut is_dirty = false;
+        Grain::persist(self, &mut Persist(&mut |field| is_dirty |= needs_save(field)));
+        is_dirty
+    }
+
+    fn activate<'a>(&'a mut self, ctx: &'a AnyCtx) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(Grain::activate(self, Ctx::of(ctx)))
+    }
+
+    fn deactivate<'a>(&'a mut self, ctx: &'a AnyCtx, why: EndReason) -> BoxFuture<'a, ()> {
+        Box::pin(Grain::deactivate(self, Ctx::of(ctx), why))
+    }
+
+    fn pack_memory(&mut self, memory: &mut PackedMemory) -> Result<(), String> {
+        Grain::pack_memory(self, memory)
+    }
+
+    fn unpack_memory(&mut self, memory: &PackedMemory) -> Result<(), String> {
+        Grain::unpack_memory(self, memory)
+    }
+}
+
+/// The grain for a closure that one of its own turns has left.
+pub(super) fn downcast<G: Grain>(grain: &mut dyn AnyGrain) -> &mut G {
+    match (grain as &mut dyn Any).downcast_mut() {
+        Some(grain) => grain,
+        None => wrong_type(),
+    }
+}

@@ -1,0 +1,154 @@
+//! What a turn starts beside itself: spawned work, and timers that run a closure. Both come back as exclusive turns.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use futures::future::{AbortHandle, Abortable};
+use millet_core::BoxFuture;
+
+use super::{erase::downcast, timer::TimerHandle};
+use crate::{
+    Ctx, Grain,
+    activation::{
+        Activation,
+        any_ctx::AnyCtx,
+        any_grain::{AnyGrain, Fire, Work},
+        cold::System,
+        flags::Flag,
+    },
+    calling::erased::AnyResult,
+    tasks::note_woken_task,
+    unwind::{Panic, caught, caught_now},
+};
+
+/// The turn that gets the result of spawned work.
+type Then = Box<dyn for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx, AnyResult) -> BoxFuture<'a, ()> + Send>;
+
+impl<G: Grain> Ctx<G> {
+    /// Runs `work` off the turn; `then` runs as an exclusive turn with its result. Both end with the
+    /// activation; while work is under way it is not collected. Returns false, and drops both, if 1,024
+    /// pieces of work are under way already or the activation is ending.
+    pub fn spawn<R: Send + 'static>(
+        &self,
+        work: impl Future<Output = R> + Send + 'static,
+        then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
+    ) -> bool {
+        self.any.spawn(Box::pin(async { AnyResult::new(work.await) }), continuation(then))
+    }
+
+    /// As [`spawn`](Self::spawn), with an async continuation: `|g, ctx, r| Box::pin(async move { … })`.
+    pub fn spawn_async<R: Send + 'static, F>(
+        &self,
+        work: impl Future<Output = R> + Send + 'static,
+        then: F,
+    ) -> bool
+    where
+        F: for<'a> FnOnce(&'a mut G, &'a Ctx<G>, R) -> BoxFuture<'a, ()> + Send + 'static,
+    {
+        let then: Then = Box::new(move |g, ctx, mut result| then(downcast(g), Ctx::of(ctx), result.take()));
+        self.any.spawn(Box::pin(async { AnyResult::new(work.await) }), then)
+    }
+
+    /// As [`spawn`](Self::spawn), for work that blocks its thread. It cannot be aborted: the end of the
+    /// activation waits for it.
+    pub fn spawn_blocking<R: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> R + Send + 'static,
+        then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
+    ) -> bool {
+        self.any.spawn_blocking(Box::new(|| AnyResult::new(work())), continuation(then))
+    }
+
+    /// Runs `fire` as an exclusive turn after `after`, and then `every` so often at a fixed rate:
+    /// `|g, ctx| Box::pin(async move { … })`. [`TimerHandle::late_ticks`] says what becomes of overdue ticks. A timer does
+    /// not keep its activation from being collected (see [`GrainOptions::idle_after`]), and ends with it.
+    pub fn timer<F>(&self, after: Duration, every: Option<Duration>, fire: F) -> TimerHandle
+    where
+        F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
+    {
+        self.any.timer(after, every, Box::new(move |g, ctx| fire(downcast(g), Ctx::of(ctx))))
+    }
+}
+
+/// The turn that passes the result of spawned work to a synchronous `then`.
+fn continuation<G: Grain, R: 'static>(then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static) -> Then {
+    Box::new(move |g, ctx, mut result| {
+        then(downcast(g), Ctx::of(ctx), result.take());
+        nothing()
+    })
+}
+
+fn nothing() -> BoxFuture<'static, ()> {
+    Box::pin(std::future::ready(()))
+}
+
+impl AnyCtx {
+    fn spawn(&self, work: BoxFuture<'static, AnyResult>, then: Then) -> bool {
+        let (handle, registration) = AbortHandle::new_pair();
+        let Some(ticket) = self.ticket(handle) else { return false };
+        let task = async move {
+            if let Ok(done) = Abortable::new(caught(work), registration).await {
+                ticket.done(done, then);
+            }
+        };
+        note_woken_task();
+        self.act.host.deps.spawner.spawn(self.act.host.grain.service.name, Box::pin(task));
+        true
+    }
+
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() -> AnyResult + Send>, then: Then) -> bool {
+        let Some(ticket) = self.ticket(AbortHandle::new_pair().0) else { return false };
+        let job = Box::new(move || ticket.done(caught_now(work), then));
+        self.act.host.deps.spawner.spawn_blocking("grain-blocking-work", job);
+        true
+    }
+
+    fn ticket(&self, handle: AbortHandle) -> Option<Ticket> {
+        self.note_lasting("spawned work").ok()?;
+        let id = self.act.add_work(handle);
+        if id.is_none() {
+            self.act.host.deps.counters.spawns_refused.add(1);
+            tracing::warn!(grain = %self.act.id(), "spawned work refused: too much is under way, or the activation is ending");
+        }
+        id.map(|id| Ticket { act: Arc::downgrade(&self.act), id })
+    }
+
+    fn timer(&self, after: Duration, every: Option<Duration>, fire: Fire) -> TimerHandle {
+        let may_set = self.note_lasting("a timer").ok();
+        TimerHandle::of(&self.act, may_set.and_then(|()| self.act.add_timer(after, every, fire, None)))
+    }
+}
+
+/// Held by a piece of spawned work; dropping it tells the activation that the work is gone.
+struct Ticket {
+    act: Weak<Activation>,
+    id: u32,
+}
+
+impl Ticket {
+    /// Queues the result as a turn.
+    fn done(self, result: Result<AnyResult, Panic>, then: Then) {
+        let result = result.map(|result| -> Work { Box::new(move |g, ctx| then(g, ctx, result)) });
+        if let Some(act) = self.act.upgrade() {
+            // Queue before the ticket drops: an activation with no work and no queued item may be collected.
+            act.push_system(match result {
+                Ok(work) => System::Continue(work),
+                Err(panic) => System::WorkPanicked(panic),
+            });
+        }
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        if let Some(act) = self.act.upgrade() {
+            act.remove_work(self.id);
+            if act.flags.has(Flag::EndWhenIdle) {
+                // This work may have been all that kept it active. An empty turn makes the run check again.
+                act.push_system(System::Continue(Box::new(|_, _| nothing())));
+            }
+        }
+    }
+}
