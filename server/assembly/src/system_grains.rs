@@ -15,14 +15,12 @@ impl NodeBuilder {
 
     /// Hosts named counters and sequences of ids, and lets this node use them.
     #[must_use]
-    #[inline] // As `millet_counters::install`.
     pub fn counters(self) -> Self {
         self.resource(millet_counters::Blocks::default()).install("counters", millet_counters::install)
     }
 
     /// Hosts the outboxes of confirmed pushes, and lets this node's grains and clients use them.
     #[must_use]
-    #[inline] // As `millet_outbox::install`.
     pub fn confirmed_pushes(self) -> Self {
         self.resource(millet_outbox::Installed)
             .install("outbox", millet_outbox::install)
@@ -31,14 +29,12 @@ impl NodeBuilder {
 
     /// Hosts the list of banned addresses, and makes this node's gateway obey it.
     #[must_use]
-    #[inline] // As `millet_edge_grains::install_bans`.
     pub fn address_bans(self) -> Self {
         self.install("bans", millet_edge_grains::install_bans)
     }
 
     /// Offers `millet.Push` on the port `api`, by which a back office pushes to users and rooms, and hosts its jobs.
     #[must_use]
-    #[inline] // As `millet_push::install`.
     pub fn push_api(self) -> Self {
         self.clients()
             .install("push", millet_push::install)
@@ -54,7 +50,6 @@ impl NodeBuilder {
     /// # Panics
     /// If two have the same name.
     #[must_use]
-    #[inline] // As `millet_topics::install`.
     pub fn topics(self, topics: &[&dyn topics::AnyTopic]) -> Self {
         let registry = millet_topics::Registry::new(topics);
         self.resource(registry.clone())

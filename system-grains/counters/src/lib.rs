@@ -15,7 +15,6 @@ pub use bucket::Overflow;
 pub use handles::{CounterCtx, IdSequence, NamedCounter};
 
 /// Makes a node host counters and sequences. A node that uses them needs the resource [`Blocks`].
-#[inline] // So that only programs which call it compile the runtime's code for the grain type.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder.grain::<bucket::Bucket>()
 }

@@ -13,7 +13,6 @@ pub use job::{Job, JobRef, JobService, ListPart};
 pub use plan::{BATCH, Call, Change, MAX_RATE, Pace, Progress, State};
 
 /// Makes a node host jobs.
-#[inline(never)] // Every program has them, so the runtime's code for the type is compiled once, here.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder.grain::<Job>()
 }

@@ -21,7 +21,6 @@ pub use push::{Confirmed, DEFAULT_EXPIRY, IntoConfirmed};
 pub struct Installed;
 
 /// Makes a node host outboxes.
-#[inline] // So that only programs which call it compile the runtime's code for the grain type.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder.grain::<outbox::Outbox>().resource(millet_edge_grains::MissedPushes::default())
 }

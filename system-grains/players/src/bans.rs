@@ -13,7 +13,6 @@ use millet_edge::{
 use millet_runtime::{Create, Ctx, Detached, Grain, GrainOptions, RuntimeBuilder, Table};
 
 /// Makes a node host the list of banned addresses.
-#[inline] // So that only programs which call it compile the runtime's code for the grain type.
 pub fn install_bans(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder.grain::<Addresses>()
 }

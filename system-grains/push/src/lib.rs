@@ -22,7 +22,6 @@ pub use progress::{Problem, Progress, State};
 pub use request::Audience;
 
 /// Makes a node host pushes. They need users, rooms and reminders.
-#[inline] // So that only programs which call it compile the runtime's code for the grain types.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder.grain::<api::Push>().grain::<job::Job>()
 }

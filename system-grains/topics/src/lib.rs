@@ -54,7 +54,6 @@ pub mod outside {
 }
 
 /// Makes a node host topics. It needs the resource [`Registry`].
-#[inline] // So that only programs which call it compile the runtime's code for the grain types.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder
         .grain::<partition::Partition>()
