@@ -99,6 +99,10 @@ const SETTLE: Duration = Duration::from_secs(12);
 
 /// Runs the demo. The process's exit code: 0 if nothing was lost, doubled or a survivor's fault.
 pub(crate) async fn run(o: Options) -> Result<i32> {
+    anyhow::ensure!(
+        cfg!(feature = "full") || !o.tls && o.store.is_none(),
+        "this build has neither TLS nor PostgreSQL; for --tls and --store, write `cargo run --profile demo` for `cargo demo`"
+    );
     let dir = tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
     let schema = o.store.as_ref().map(Schema::choose).transpose()?;
     let mut cluster = Cluster::start(dir.path(), &o, schema.as_ref().map(|schema| schema.url.clone()))?;
