@@ -28,11 +28,12 @@ mod systems;
 mod tables;
 mod tidy;
 mod torture;
+mod weight;
 mod workspace;
 
 use std::{path::PathBuf, process::ExitCode};
 
-const USAGE: [&str; 16] = [
+const USAGE: [&str; 17] = [
     check::USAGE,
     bless::USAGE,
     "       cargo xtask tidy [--save]
@@ -46,6 +47,7 @@ const USAGE: [&str; 16] = [
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
        cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]
        cargo xtask sbom",
+    weight::USAGE,
     tables::USAGE,
     chart::USAGE,
     image::USAGE,
@@ -99,6 +101,7 @@ fn main() -> ExitCode {
         ["abuse", options @ ..] => tables::abuse(&root(), options),
         ["logins", options @ ..] => logins::run(&root(), options),
         ["sbom"] => sbom::run(&root()),
+        ["weight", options @ ..] => weight::run(&root(), options),
         _ => Err(anyhow::anyhow!("usage:\n{}", USAGE.join("\n"))),
     };
     match passed {

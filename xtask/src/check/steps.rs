@@ -70,6 +70,7 @@ const LINTS: &[Step] = &[
     ),
     step("packages", "cargo xtask packages"),
     step("paths", "cargo xtask paths"),
+    step("weight", "cargo xtask weight"),
     step("deny", "cargo deny --workspace check bans licenses sources"),
 ];
 
