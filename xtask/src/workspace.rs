@@ -1,6 +1,6 @@
 //! The workspace's own packages, as `cargo metadata` describes them.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Context, Result};
 use millet_process::said;
@@ -22,6 +22,10 @@ pub struct Member {
     pub test_programs: Vec<String>,
     /// The same for those that `cargo test` runs only on request.
     pub proofs: Vec<String>,
+    /// Whether `cargo test` compiles its library or a program a second time, for unit tests.
+    pub has_unit_tests: bool,
+    /// Whether `cargo test` compiles it for its own sake: it has tests of any kind, or examples.
+    pub is_tested: bool,
 }
 
 /// What cargo knows of every package that is built here. Fails if `Cargo.lock` does not fit the manifests.
@@ -44,7 +48,11 @@ pub fn members(metadata: &Value) -> Vec<Member> {
             let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == by_default);
             tests.map(|target| relative(text(target, "src_path"))).collect()
         };
+        let targets = || list(&package["targets"]).iter();
         Member {
+            has_unit_tests: targets().any(|target| target["test"] == true && target["kind"][0] != "test"),
+            is_tested: targets()
+                .any(|t| t["test"] == true || t["doctest"] == true || t["kind"][0] == "example"),
             name: text(package, "name").to_owned(),
             folder: relative(text(package, "manifest_path").trim_end_matches("/Cargo.toml")),
             imports: dependencies(false),
@@ -54,6 +62,21 @@ pub fn members(metadata: &Value) -> Vec<Member> {
         }
     };
     list(&metadata["packages"]).iter().filter(|package| package["source"].is_null()).map(member).collect()
+}
+
+/// The packages that are compiled for the tests of `roots`: they, their dev-dependencies, and all that those import.
+pub fn closure<'a>(members: &'a [Member], roots: &[&str]) -> Vec<&'a Member> {
+    let mut names: BTreeSet<&str> = roots.iter().copied().collect();
+    let tested = members.iter().filter(|member| roots.contains(&member.name.as_str()));
+    names.extend(tested.flat_map(|member| &member.test_imports).map(String::as_str));
+    loop {
+        let found: Vec<_> = members.iter().filter(|member| names.contains(member.name.as_str())).collect();
+        let before = names.len();
+        names.extend(found.iter().flat_map(|member| &member.imports).map(String::as_str));
+        if names.len() == before {
+            return found;
+        }
+    }
 }
 
 /// The innermost package that holds a file.

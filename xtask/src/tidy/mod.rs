@@ -14,6 +14,7 @@ mod seams;
 mod shown;
 pub mod source;
 mod system_calls;
+mod test_build;
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
@@ -86,6 +87,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         controls::check(&metadata),
         imports::check(&tree, &members),
         programs::check(&tree, &members),
+        test_build::check(&tree, &members),
     ]
     .concat();
     found.sort();
