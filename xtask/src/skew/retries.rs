@@ -1,7 +1,11 @@
 //! `cargo xtask skew --retries`: builds one small program with the last release, and runs the test `rolling` of
 //! `testkit/released` on it. That test counts effects and no times, so it needs no idle machine.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    path::Path,
+};
 
 use anyhow::{Context, Result, ensure};
 use millet_process::succeeds;
@@ -19,7 +23,10 @@ const OPTIMIZED: [&str; 6] = ["core", "directory", "edge", "placement", "state",
 /// True if the upgrade has doubled and lost nothing, on both stores.
 pub fn run(root: &Path) -> Result<bool> {
     let commit = tree::commit(root, PREVIOUS.trim())?;
-    let released = cargo::target(root).join(format!("skew/retries-{commit}"));
+    // `.ci/cache` keeps this file between checkouts, so its name stands for all that it is built from.
+    let mut inputs = DefaultHasher::new();
+    (fs::read(root.join(SOURCE)).context(SOURCE)?, include_str!("retries.rs")).hash(&mut inputs);
+    let released = cargo::target(root).join(format!("skew/retries-{commit}-{:016x}", inputs.finish()));
     if !released.exists() {
         build(root, &commit, &released).with_context(|| format!("building {SOURCE} with {commit}"))?;
     }
@@ -28,11 +35,12 @@ pub fn run(root: &Path) -> Result<bool> {
     Ok(succeeds(cargo::command(root).args(test).env("RELEASED_RETRIES", released))?)
 }
 
-/// As an example, and with today's profile, the program shares the dependencies that the tests have compiled.
+/// As an example, and with today's profile, the program shares the dependencies that the tests have compiled. An example
+/// of `hello` needs only `millet`, while one of `testkit/released` would compile the release's kit as well.
 fn build(root: &Path, commit: &str, to: &Path) -> Result<()> {
     let target = cargo::target(root);
     let tree = Tree::add(root, &target.join("skew/tree"), commit)?;
-    let examples = tree.path().join("testkit/released/examples");
+    let examples = tree.path().join("samples/hello/examples");
     fs::create_dir_all(&examples)?;
     fs::copy(root.join(SOURCE), examples.join("released-retries.rs"))?;
     let mut cargo = cargo::command(tree.path());
