@@ -55,16 +55,21 @@ fn affected<'a>(members: &'a [Member], tree: &Tree, changed: &[&str]) -> BTreeSe
     tested
 }
 
-/// Whether a source names a changed file, or a folder above it, by a path that begins with `../`. Such a path starts at
-/// the source (`#[path]`, `include!`) or at its package (files that tests open).
+/// Whether a source names a changed file, or a folder above it.
 fn reads(members: &[Member], source: &str, text: &str, changed: &[&str]) -> bool {
+    named(members, source, text)
+        .iter()
+        .any(|path| changed.iter().any(|file| Path::new(file).starts_with(path)))
+}
+
+/// The files and folders that a source names by a path that begins with `../`. Such a path starts at the source
+/// (`#[path]`, `include!`) or at its package (files that tests open).
+pub fn named(members: &[Member], source: &str, text: &str) -> Vec<PathBuf> {
     let package = workspace::owner(members, source).map(|member| Path::new(&member.folder));
     let starts = [Path::new(source).parent(), package];
     let paths =
         text.split('"').map(|text| text.trim_start_matches('/')).filter(|text| text.starts_with("../"));
-    let mut named =
-        paths.flat_map(|path| starts.into_iter().flatten().filter_map(move |start| follow(start, path)));
-    named.any(|path| changed.iter().any(|file| Path::new(file).starts_with(&path)))
+    paths.flat_map(|path| starts.into_iter().flatten().filter_map(move |start| follow(start, path))).collect()
 }
 
 /// `None` for the workspace itself, and above it.

@@ -1,8 +1,11 @@
 //! `cargo xtask check`: the gate, in named parts. `steps` lists what each part runs, and `changed` finds the crates that
-//! `quick` tests. Every step runs even if an earlier one failed. At the end each has a line with its time
-//! and its CPU time.
+//! `quick` tests. `long` remembers which of its steps have passed. Every step runs even if an earlier one failed. At the
+//! end each has a line with its time and its CPU time.
 
+#[cfg(all(test, target_os = "linux"))]
+mod cache;
 mod changed;
+mod long;
 mod steps;
 
 use std::{
@@ -15,11 +18,12 @@ use anyhow::{Context, Result, bail, ensure};
 use millet_process::succeeds;
 
 use crate::cargo;
-use steps::{Action, PARTS, Step};
+use long::Progress;
+use steps::{Action, PARTS, Runs, Step};
 
 /// How it is called.
 pub const USAGE: &str =
-    "       cargo xtask check [PART]... [--since COMMIT] [--only STEP]... [--skip STEP]... [--list]
+    "       cargo xtask check [PART]... [--since COMMIT] [--only STEP]... [--skip STEP]... [--again] [--list]
   quick    format, tidy, clippy, and the tests of changed crates and of those that depend on them
   lints    all that reads the code without running it
   tests    cargo test --workspace; `lints` and `tests` run where no part is named
@@ -27,11 +31,12 @@ pub const USAGE: &str =
   clients  the TypeScript, C# and Godot SDKs, pomelo's clients, players on real nodes
   proof    the parts `simulation` (models and seeds) and `faults` (real disks and processes), each with its controls
   deploy   the programs of the releases, the operator's first hour and the chart
-  long     the proofs that .ci/run leaves out
+  long     the proofs that .ci/run leaves out; it skips those that have passed with the same code
   advisories  known faults of dependencies; it downloads their list
   --since  `quick` compares with this commit; else with the upstream branch, else with HEAD
   --fast   the same as `quick --skip test`
-  --list   prints the steps and their commands";
+  --again  `long` also runs the steps that have passed
+  --list   prints the steps and their commands; for `long`, where each last passed and why it is due";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Outcome {
@@ -47,6 +52,7 @@ struct Plan<'a> {
     steps: Vec<&'static Step>,
     since: Option<&'a str>,
     is_list: bool,
+    is_again: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -60,6 +66,7 @@ impl<'a> Plan<'a> {
                 "--skip" => skip.push(value()?),
                 "--since" => plan.since = Some(value()?),
                 "--list" => plan.is_list = true,
+                "--again" => plan.is_again = true,
                 "--fast" => {
                     parts.push("quick");
                     skip.push("test");
@@ -81,8 +88,10 @@ impl<'a> Plan<'a> {
         for name in only.iter().chain(&skip) {
             ensure!(names.contains(name), "no step {name:?} there; the steps are {}", names.join(", "));
         }
-        plan.steps
-            .retain(|step| (only.is_empty() || only.contains(&step.name)) && !skip.contains(&step.name));
+        let is_named = |step: &Step| only.is_empty() || only.contains(&step.name);
+        let is_prepared = plan.steps.iter().any(|step| is_named(step) && long::needs_programs(step));
+        let is_wanted = |step: &Step| is_named(step) || (is_prepared && step.runs == Runs::AsPreparation);
+        plan.steps.retain(|step| is_wanted(step) && !skip.contains(&step.name));
         Ok(plan)
     }
 }
@@ -90,12 +99,23 @@ impl<'a> Plan<'a> {
 /// Runs the parts that `options` name; true if nothing failed.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let plan = Plan::parse(options)?;
+    let is_long = plan.steps.iter().any(|step| step.runs != Runs::Always);
+    let mut progress = is_long.then(|| Progress::open(root, &plan.steps, plan.is_again)).transpose()?;
     if plan.is_list {
-        plan.steps.iter().for_each(|step| println!("{:<18}{}", step.name, step.action));
+        for step in plan.steps {
+            match progress.as_ref().and_then(|progress| progress.describe(step)) {
+                Some(status) => println!("{:<25}{status}\n    {}", step.name, step.action),
+                None => println!("{:<18}{}", step.name, step.action),
+            }
+        }
         return Ok(true);
     }
     let mut done = Vec::new();
     for step in plan.steps {
+        if let Some(why) = progress.as_ref().and_then(|progress| progress.why_skipped(step)) {
+            done.push((Outcome::NotRun(why), line(step.name, Outcome::NotRun(why), Duration::ZERO, None)));
+            continue;
+        }
         eprintln!("== {}: {}", step.name, step.action);
         let (start, cpu_before) = (Instant::now(), children_cpu());
         let outcome = perform(root, &step.action, plan.since).unwrap_or_else(|error| {
@@ -104,6 +124,11 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         });
         let cpu = children_cpu().zip(cpu_before).map(|(after, before)| after - before);
         done.push((outcome, line(step.name, outcome, start.elapsed(), cpu)));
+        if let Some(Err(error)) =
+            progress.as_mut().map(|progress| progress.note(step, outcome == Outcome::Passed))
+        {
+            eprintln!("xtask: the result of {} is not recorded: {error:#}", step.name);
+        }
     }
     done.iter().for_each(|(_, line)| eprintln!("{line}"));
     Ok(done.iter().all(|(outcome, _)| *outcome != Outcome::Failed))
@@ -168,6 +193,13 @@ mod tests {
         assert_eq!(steps(&["--fast"]), ["fmt", "tidy", "clippy"]);
         assert_eq!(steps(&["--only", "test"]), ["test"]);
         assert_eq!(steps(&["quick", "--skip", "fmt", "--skip", "clippy"]), ["tidy", "test"]);
+    }
+
+    #[test]
+    fn a_step_of_long_brings_the_build_that_it_needs() {
+        assert_eq!(steps(&["long", "--only", "moves"]), ["build", "moves"]);
+        assert_eq!(steps(&["long", "--only", "moves", "--skip", "build"]), ["moves"]);
+        assert_eq!(steps(&["long", "--only", "many-seeds"]), ["many-seeds"]);
     }
 
     #[test]

@@ -6,6 +6,23 @@ use std::fmt;
 pub struct Step {
     pub name: &'static str,
     pub action: Action,
+    pub runs: Runs,
+}
+
+/// When a step runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Runs {
+    /// Whenever it is asked for.
+    Always,
+    /// It builds the programs in `$BUILT` for `long`, and runs when a step that needs them does.
+    AsPreparation,
+    /// In `long`: unless it has passed, and none of its code has changed since.
+    WhenChanged {
+        /// The packages that it builds or starts. Without any, every file is its code.
+        packages: &'static [&'static str],
+        /// Whether it may use programs in `$BUILT` that it does not build itself.
+        needs_programs: bool,
+    },
 }
 
 /// What a step does.
@@ -26,12 +43,22 @@ impl fmt::Display for Action {
 }
 
 const fn step(name: &'static str, script: &'static str) -> Step {
-    Step { name, action: Action::Shell(script) }
+    Step { name, action: Action::Shell(script), runs: Runs::Always }
+}
+
+/// A step of `long` that may read any file and start any program. This is the safe choice for a new one.
+const fn long(name: &'static str, script: &'static str) -> Step {
+    Step { runs: Runs::WhenChanged { packages: &[], needs_programs: true }, ..step(name, script) }
+}
+
+/// A step of `long` that builds what it runs, and runs only code of these packages.
+const fn long_of(packages: &'static [&'static str], name: &'static str, script: &'static str) -> Step {
+    Step { runs: Runs::WhenChanged { packages, needs_programs: false }, ..step(name, script) }
 }
 
 /// The parts by name; `proof` stands for `simulation` and `faults`. `.ci/run` runs all but `quick`, `advisories` and `long`.
 pub const PARTS: [(&str, &[Step]); 10] = [
-    ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged }]),
+    ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged, runs: Runs::Always }]),
     ("lints", LINTS),
     ("tests", &[step("test", "cargo test --workspace --no-fail-fast")]),
     ("demo", DEMO),
@@ -137,29 +164,44 @@ const DEPLOY: &[Step] = &[
     step("chart", "cargo xtask chart --quick"),
 ];
 
+const SIM: &[&str] = &["millet-sim"];
+const PROGRAMS: &[&str] = &["millet-programs"];
+const TORTURE: &[&str] = &["millet-torture"];
+const BAD_DEPLOY: &[&str] = &["millet-torture", "millet-ctl"];
+
 const LONG: &[Step] = &[
-    step("build", "cargo build --quiet --workspace --bins --examples"),
-    step(
+    Step { runs: Runs::AsPreparation, ..step("build", "cargo build --quiet --workspace --bins --examples") },
+    long(
         "all-docs",
         "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp,millet/webtransport",
     ),
-    step("all-models", "cargo test --benches --package millet-model"),
-    step("all-sim-controls", "cargo xtask sim --controls"),
-    step("many-seeds", "cargo xtask sim --seeds 1..61"),
-    step("many-players", "cargo xtask sim --seeds 1..7 --players"),
-    step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
-    step("many-reshards", "cargo xtask sim --seeds 1..21 --aim reshard"),
-    step("bank-reshards", "cargo xtask sim --seeds 1..11 --aim reshard --bank"),
-    step("many-rushes", "cargo xtask sim --seeds 1..21 --aim queue"),
+    long_of(&["millet-model"], "all-models", "cargo test --benches --package millet-model"),
+    long_of(SIM, "all-sim-controls", "cargo xtask sim --controls"),
+    long_of(SIM, "many-seeds", "cargo xtask sim --seeds 1..61"),
+    long_of(SIM, "many-players", "cargo xtask sim --seeds 1..7 --players"),
+    long_of(SIM, "many-banks", "cargo xtask sim --seeds 1..41 --bank"),
+    long_of(SIM, "many-reshards", "cargo xtask sim --seeds 1..21 --aim reshard"),
+    long_of(SIM, "bank-reshards", "cargo xtask sim --seeds 1..11 --aim reshard --bank"),
+    long_of(SIM, "many-rushes", "cargo xtask sim --seeds 1..21 --aim queue"),
     // A seed is 25 programs.
-    step("many-programs", "MILLET_PROGRAMS=0..380 cargo test -p millet-programs in_memory -- --nocapture"),
-    step(
+    long_of(
+        PROGRAMS,
+        "many-programs",
+        "MILLET_PROGRAMS=0..380 cargo test -p millet-programs in_memory -- --nocapture",
+    ),
+    long_of(
+        PROGRAMS,
         "postgres-programs",
         "MILLET_PROGRAMS=380..400 cargo test -p millet-programs on_postgres -- --nocapture",
     ),
-    step("many-contests", "MILLET_PROGRAMS=0..64 cargo test -p millet-programs contests -- --nocapture"),
+    long_of(
+        PROGRAMS,
+        "many-contests",
+        "MILLET_PROGRAMS=0..64 cargo test -p millet-programs contests -- --nocapture",
+    ),
     // Each names the rule that is off, and the check that must fail.
-    step(
+    long_of(
+        PROGRAMS,
         "contest-controls",
         r#"for control in Q1:Answer Q1Once:Answer Q1Plain:DirtyRead Q2:Answer Q6:Answer Q7:NeedlessEnd Q8:NeedlessEnd \
             Q11:NeedlessEnd; do
@@ -167,23 +209,31 @@ const LONG: &[Step] = &[
                 grep "VIOLATED:.* ${control#*:} " || { echo "MISSED $control"; exit 1; }
         done"#,
     ),
-    step("tools", "cargo test --benches -p millet-workload -p millet-torture"),
-    step("all-torture-controls", "cargo xtask torture --controls"),
-    step("torture-player-controls", "cargo xtask torture --controls --players"),
-    step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
-    step("torture-bank-controls", "cargo xtask torture --controls --bank"),
-    step("torture-rush", "cargo xtask torture --seconds 60 --rush --only clock_jump"),
-    step("torture-rush-controls", "cargo xtask torture --controls --rush"),
-    step("torture-reshard", "cargo xtask torture --seconds 60 --bank --only reshard"),
-    step("torture-live", "cargo xtask torture --live --seconds 600 --receipts 1000"),
-    step("whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
-    step("whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
-    step("postgres-bad-deploy", "cargo xtask bad-deploy --players 10000 --json --postgres"),
-    step("bad-deploy-unrepaired", "cargo xtask bad-deploy --players 60 --json --control no-repair,no-once"),
-    step("bad-deploy-restored", "cargo xtask bad-deploy --players 60 --json --control restore"),
-    step("getting-started", "cargo xtask new-project"),
+    long("tools", "cargo test --benches -p millet-workload -p millet-torture"),
+    long_of(TORTURE, "all-torture-controls", "cargo xtask torture --controls"),
+    long_of(TORTURE, "torture-player-controls", "cargo xtask torture --controls --players"),
+    long_of(TORTURE, "torture-bank", "cargo xtask torture --seconds 60 --bank"),
+    long_of(TORTURE, "torture-bank-controls", "cargo xtask torture --controls --bank"),
+    long_of(TORTURE, "torture-rush", "cargo xtask torture --seconds 60 --rush --only clock_jump"),
+    long_of(TORTURE, "torture-rush-controls", "cargo xtask torture --controls --rush"),
+    long_of(TORTURE, "torture-reshard", "cargo xtask torture --seconds 60 --bank --only reshard"),
+    long_of(TORTURE, "torture-live", "cargo xtask torture --live --seconds 600 --receipts 1000"),
+    long_of(TORTURE, "whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
+    long_of(BAD_DEPLOY, "whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
+    long_of(BAD_DEPLOY, "postgres-bad-deploy", "cargo xtask bad-deploy --players 10000 --json --postgres"),
+    long_of(
+        BAD_DEPLOY,
+        "bad-deploy-unrepaired",
+        "cargo xtask bad-deploy --players 60 --json --control no-repair,no-once",
+    ),
+    long_of(
+        BAD_DEPLOY,
+        "bad-deploy-restored",
+        "cargo xtask bad-deploy --players 60 --json --control restore",
+    ),
+    long("getting-started", "cargo xtask new-project"),
     // It shares the build of the step before.
-    step(
+    long(
         "tutorial",
         r#"game="$(dirname "$BUILT")/tutorial/tap-race" && rm -rf "$game" &&
         "$BUILT/milletctl" new game "$game" --millet-path . && cp Cargo.lock "$game" &&
@@ -191,27 +241,32 @@ const LONG: &[Step] = &[
         CARGO_NET_OFFLINE=true CARGO_TARGET_DIR="$BUILT/../new-project-build" \
         node test/tutorial.js "$BUILT/milletctl" "$game""#,
     ),
-    step("whole-godot", "sdk/godot/check long"),
-    step(
+    long(
+        "whole-godot",
+        "(cd sdk/typescript && npm ci --no-audit --no-fund --loglevel=error) && sdk/godot/check long",
+    ),
+    long_of(
+        &["millet-raft-meta"],
         "all-storage",
         "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test storage -- --nocapture",
     ),
-    step("all-postgres", "cargo test --package realm --test postgres -- --test-threads 1"),
-    step(
+    long_of(&["realm"], "all-postgres", "cargo test --package realm --test postgres -- --test-threads 1"),
+    long_of(
+        &["millet-postgres"],
         "postgres-18",
         r#"MILLET_TEST_POSTGRES_BIN="$PWD/target/clients/postgres18/bin" cargo test --package millet-postgres"#,
     ),
-    step("systems", "cargo xtask systems"),
-    step("from-packages", "cargo xtask packages --build"),
-    step("decoders", "cargo xtask fuzz --stable --seconds 5"),
-    step("whole-chart", "cargo xtask chart --only server"),
-    step("kubernetes", "cargo xtask kubernetes --quick"),
-    step("bench-tests", "cargo test --benches --package millet-benches"),
-    step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
-    step("bench", "cargo xtask bench --smoke"),
-    step(
+    long("systems", "cargo xtask systems"),
+    long("from-packages", "cargo xtask packages --build"),
+    long("decoders", "cargo xtask fuzz --stable --seconds 5"),
+    long("whole-chart", "cargo xtask chart --only server"),
+    long("kubernetes", "cargo xtask kubernetes --quick"),
+    long("bench-tests", "cargo test --benches --package millet-benches"),
+    long("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
+    long("bench", "cargo xtask bench --smoke"),
+    long(
         "peers",
         r#"cd benches/peers && cargo fmt --check && cargo clippy --locked --target-dir "$BUILT/../peers" -- -D warnings"#,
     ),
-    step("skew", "cargo xtask skew"),
+    long("skew", "cargo xtask skew"),
 ];
