@@ -2,7 +2,8 @@
 //! `quick` tests. `long` remembers which of its steps have passed. Every step runs even if an earlier one failed. At the
 //! end each has a line with its time and its CPU time.
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod cache;
 mod changed;
 mod long;

@@ -35,11 +35,11 @@ pub struct Packages<'a> {
 
 impl<'a> Code<'a> {
     /// The code of a command that uses these packages. It is all if there are none, or if one is unknown.
-    pub fn of(members: &'a [Member], tree: &Tree, roots: &'a [&'a str], command: &str) -> Self {
+    pub fn of(members: &'a [Member], tree: &Tree, roots: &'a [&'a str], runs_xtask: bool) -> Self {
         if roots.is_empty() || roots.iter().any(|name| members.iter().all(|member| member.name != *name)) {
             return Self::All;
         }
-        let driver = command.contains("cargo xtask").then_some("xtask");
+        let driver = runs_xtask.then_some("xtask");
         let used = workspace::closure(members, &[roots, driver.as_slice()].concat());
         let compiled = used.into_iter().map(|member| member.name.as_str()).collect();
         let mut packages = Packages { members, roots, compiled, named: BTreeSet::new() };
@@ -111,7 +111,7 @@ fn without_unit_tests(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn has<const N: usize>(roots: &[&str], command: &str, files: [&str; N]) -> [bool; N] {
+    fn has<const N: usize>(roots: &[&str], runs_xtask: bool, files: [&str; N]) -> [bool; N] {
         let members = [
             Member::of("core", "core", &[], &["tools"]),
             Member::of("runtime", "runtime", &["core"], &[]),
@@ -130,37 +130,43 @@ mod tests {
             ),
         ];
         let tree = sources.map(|(path, text)| (path.to_owned(), text.to_owned())).into();
-        let code = Code::of(&members, &tree, roots, command);
+        let code = Code::of(&members, &tree, roots, runs_xtask);
         files.map(|file| code.has(file))
     }
 
     #[test]
     fn a_step_has_its_packages_and_their_dependencies() {
-        assert_eq!(has(&["sim"], "", ["sim/tests/a.rs", "core/src/a.rs", "sdk/rust/src/a.rs"]), [true; 3]);
-        assert_eq!(has(&["sim"], "", ["kit/src/a.rs", "core/tests/a.rs", "tools/src/a.rs"]), [false; 3]);
+        assert_eq!(has(&["sim"], false, ["sim/tests/a.rs", "core/src/a.rs", "sdk/rust/src/a.rs"]), [true; 3]);
+        assert_eq!(has(&["sim"], false, ["kit/src/a.rs", "core/tests/a.rs", "tools/src/a.rs"]), [false; 3]);
     }
 
     #[test]
     fn manifests_and_files_of_no_package_count_but_pages_charts_and_other_sdks_do_not() {
-        assert_eq!(has(&["sim"], "", ["Cargo.lock", "kit/Cargo.toml", ".ci/install", "new/file"]), [true; 4]);
-        assert_eq!(has(&["sim"], "", ["README.md", "docs/a.md", "helm/a", "sdk/godot/a"]), [false; 4]);
+        assert_eq!(
+            has(&["sim"], false, ["Cargo.lock", "kit/Cargo.toml", ".ci/install", "new/file"]),
+            [true; 4]
+        );
+        assert_eq!(has(&["sim"], false, ["README.md", "docs/a.md", "helm/a", "sdk/godot/a"]), [false; 4]);
     }
 
     #[test]
     fn what_a_compiled_source_names_counts_at_any_distance() {
         let files = ["kit/tests/shop/prices.rs", "docs/prices.md", "docs/keys.md"];
-        assert_eq!(has(&["sim"], "", files), [true, true, false]);
-        assert_eq!(has(&["core"], "", files), [false, false, true]);
+        assert_eq!(has(&["sim"], false, files), [true, true, false]);
+        assert_eq!(has(&["core"], false, files), [false, false, true]);
     }
 
     #[test]
     fn xtask_counts_where_the_command_runs_it() {
-        let has_xtask = |command| has(&["sim"], command, ["xtask/src/sim.rs"])[0];
-        assert_eq!(["cargo xtask sim", "cargo test"].map(has_xtask), [true, false]);
+        let has_xtask = |runs_xtask| has(&["sim"], runs_xtask, ["xtask/src/sim.rs"])[0];
+        assert_eq!([true, false].map(has_xtask), [true, false]);
     }
 
     #[test]
     fn without_a_package_or_with_an_unknown_one_every_file_counts() {
-        assert_eq!([has(&[], "", ["docs/a.md"]), has(&["sim", "gone"], "", ["docs/a.md"])], [[true]; 2]);
+        assert_eq!(
+            [has(&[], false, ["docs/a.md"]), has(&["sim", "gone"], false, ["docs/a.md"])],
+            [[true]; 2]
+        );
     }
 }

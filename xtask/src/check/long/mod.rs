@@ -73,13 +73,16 @@ impl Progress {
         if let Some(file) = start.uncommitted.first() {
             eprintln!("xtask: {file} is not committed, so no pass will be recorded");
         }
-        let mut due = BTreeMap::new();
+        let (mut due, mut codes) = (BTreeMap::new(), BTreeMap::new());
         for step in steps {
             let Runs::WhenChanged { packages, .. } = step.runs else { continue };
             let (command, pass) = (step.action.to_string(), passes.get(step.name));
             let changed = pass.and_then(|pass| start.changed_since(root, &pass.commit));
-            let code = Code::of(sources.0, sources.1, packages, &command);
-            let now = Now { command: &command, environment: &environment, code: &code };
+            let runs_xtask = command.contains("cargo xtask");
+            let code = codes
+                .entry((packages, runs_xtask))
+                .or_insert_with(|| Code::of(sources.0, sources.1, packages, runs_xtask));
+            let now = Now { command: &command, environment: &environment, code };
             due.extend(due::decide(&now, pass, changed.as_ref()).map(|why| (step.name, why)));
         }
         let users: Vec<_> = steps.iter().filter(|step| needs_programs(step)).collect();
