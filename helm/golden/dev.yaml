@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   podSelector:
     matchLabels:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -56,9 +56,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   type: ClusterIP
   selector:
@@ -76,9 +76,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -98,9 +98,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   replicas: 1
   serviceName: game-millet-peers
@@ -150,7 +150,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -213,13 +213,13 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-a79d3225
+  name: game-millet-init-338d5a25
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -243,7 +243,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -262,9 +262,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   schedule: "0 3 * * *"
   timeZone: "Etc/UTC"
@@ -293,7 +293,7 @@ spec:
             - /backups
             - --keep
             - "7"
-            image: millet-realm:0.1.2
+            image: millet-realm:0.1.3
             imagePullPolicy: IfNotPresent
             name: backup
             resources:
@@ -351,7 +351,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -377,7 +377,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -399,7 +399,7 @@ spec:
     - grain
     - deactivate
     - realm.Player/1
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: before-1
     resources:
@@ -435,9 +435,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -463,7 +463,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

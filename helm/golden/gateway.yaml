@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   podSelector:
     matchLabels:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   maxUnavailable: 1
   selector:
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   # More would take the majority of three.
   maxUnavailable: 1
@@ -75,9 +75,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
     grafana_dashboard: "1"
 data:
   game-millet.json: "{\"graphTooltip\":1,\"links\":[{\"includeVars\":true,\"keepTime\":true,\"tags\":[\"millet-486d501b4960\"],\"title\":\"Boards\",\"type\":\"dashboards\"}],\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":5}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":0},\"id\":1,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(millet_node_ready{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}) or vector(0)\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Nodes ready\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Metadata members that answer.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":3}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":0},\"id\":2,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"count(count by (pod) (millet_raft_term{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})) or vector(0)\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Members\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The two Raft groups are meta and state. A leader that has lost its majority can still count.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":0},\"id\":3,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(max by (group) (millet_raft_is_leader{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})) or vector(0)\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Groups with a leader\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":0},\"id\":4,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(millet_activations{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Activations\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":0},\"id\":5,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_grain_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Calls\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":0},\"id\":6,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(millet_grain_latency_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Latency, p99\",\"type\":\"stat\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":4},\"id\":100,\"panels\":[],\"title\":\"Nodes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":101,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(millet_node_ready{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"ready\",\"refId\":\"A\"},{\"expr\":\"count by (version) (millet_node_info{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"version {{version}}\",\"refId\":\"B\"}],\"title\":\"Nodes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":102,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (pod) (millet_activations{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Activations by node\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":103,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (pod) (rate(millet_grain_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Calls by node\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":13},\"id\":104,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"CPU, cores\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":13},\"id\":105,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":13},\"id\":106,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_open_fds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"} / process_max_fds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Open files, share of the limit\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":21},\"id\":200,\"panels\":[],\"title\":\"Sessions and metadata\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"A node freezes at 0, until its session is renewed.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":22},\"id\":201,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_session_validity_seconds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Validity of sessions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Nothing leaves a frozen node.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":22},\"id\":202,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(millet_session_frozen_seconds_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Time frozen\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":22},\"id\":203,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(millet_lease_rows{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"leases\",\"refId\":\"A\"}],\"title\":\"Leases\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Each election raises the term.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":30},\"id\":204,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_raft_term{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"} and millet_raft_is_leader{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"} == 1\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Leaders and their terms\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Every write to the built-in store waits for this on a majority.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":30},\"id\":205,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(millet_raft_log_sync_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Log sync, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":30},\"id\":206,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_raft_apply_lag_entries{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Log entries not applied\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":38},\"id\":300,\"panels\":[],\"title\":\"Network\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"Bps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":39},\"id\":301,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (pod) (rate(millet_transport_sent_bytes_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Sent to other nodes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":39},\"id\":302,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_transport_overloaded_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"calls refused\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_transport_late_replies_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"late replies\",\"refId\":\"B\"},{\"expr\":\"sum(rate(millet_transport_links_closed_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"links closed\",\"refId\":\"C\"},{\"expr\":\"sum(rate(millet_transport_hellos_refused_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"links refused\",\"refId\":\"D\"}],\"title\":\"Faults between nodes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":39},\"id\":303,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (port) (millet_connections_open{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{port}}\",\"refId\":\"A\"}],\"title\":\"Open connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"None\",\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":47},\"id\":304,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (port, reason) (rate(millet_connections_refused_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])) \\u003e 0\",\"legendFormat\":\"{{port}} {{reason}}\",\"refId\":\"A\"}],\"title\":\"Refused connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"No TLS\",\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":47},\"id\":305,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min by (port) (millet_certificate_validity_seconds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{port}}\",\"refId\":\"A\"}],\"title\":\"Certificates expire in\",\"type\":\"timeseries\"}],\"refresh\":\"10s\",\"schemaVersion\":39,\"tags\":[\"millet-486d501b4960\"],\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"Millet: game-millet\",\"uid\":\"play-game-millet\"}"
@@ -95,9 +95,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
@@ -117,9 +117,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -138,9 +138,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   type: ClusterIP
   selector:
@@ -158,9 +158,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -180,9 +180,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: game-millet-gateway }
   minReplicas: 2
@@ -204,9 +204,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   # For their names alone, which certificates can hold; they keep nothing.
   serviceName: game-millet-peers
@@ -254,7 +254,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: node
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -345,9 +345,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   replicas: 3
   serviceName: game-millet-peers
@@ -397,7 +397,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -475,13 +475,13 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-d54ba302
+  name: game-millet-init-41c8a65b
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -505,7 +505,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400,game-millet-1.game-millet-peers.play.svc.cluster.local:7400,game-millet-2.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -532,9 +532,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   secretName: game-millet-tls
   duration: 2160h
@@ -585,7 +585,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -617,7 +617,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -665,9 +665,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -693,7 +693,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--ca","/tls/ca.crt","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

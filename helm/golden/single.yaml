@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   podSelector:
     matchLabels:
@@ -34,9 +34,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   # More would take the majority of three.
   maxUnavailable: 1
@@ -56,9 +56,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -77,9 +77,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   type: ClusterIP
   selector:
@@ -97,9 +97,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -119,9 +119,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   replicas: 3
   serviceName: game-millet-peers
@@ -171,7 +171,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -248,13 +248,13 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-be1d32b5
+  name: game-millet-init-e55ef132
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -278,7 +278,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400,game-millet-1.game-millet-peers.play.svc.cluster.local:7400,game-millet-2.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -324,7 +324,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -356,7 +356,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.2
+    image: millet-realm:0.1.3
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -404,9 +404,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/version: "0.1.3"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.2
+    helm.sh/chart: millet-0.1.3
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -432,7 +432,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.2
+          image: millet-realm:0.1.3
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--ca","/tls/ca.crt","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

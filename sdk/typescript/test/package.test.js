@@ -43,7 +43,7 @@ test("generated types fit all three builds, and catch mistakes", () => {
   // Packed and installed as the manual says, but not built again under the other tests' feet.
   const npm = (cwd, ...args) => execFileSync("npm", [...args, "--ignore-scripts", "--offline", "--silent"], { cwd });
   npm(".", "pack", "--pack-destination", scratch);
-  npm(scratch, "install", "--prefix", ".", "./millet-client-0.1.2.tgz");
+  npm(scratch, "install", "--prefix", ".", "./millet-client-0.1.3.tgz");
   const installed = (file) => readFileSync(join(scratch, "node_modules/@millet/client", file), "utf8");
   for (const file of ["LICENSE", "README.md", ...installed("package.json").match(/\.\/dist\/[^"]+/g)]) ok(installed(file), file);
   writeFileSync(join(scratch, "chat.ts"), execFileSync(program("milletctl"), ["sdk", "typescript", "../../samples/chat/src"]));
