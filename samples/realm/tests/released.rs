@@ -67,6 +67,11 @@ async fn what_the_third_release_has_written_opens_whole() {
     opens_whole("6bfb1ff8").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_fourth_release_has_written_opens_whole() {
+    opens_whole("4d6e5a10").await;
+}
+
 async fn opens_whole(build: &str) {
     let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     for engine in ["sled", "redb"] {
