@@ -18,7 +18,7 @@ async fn a_rolling_upgrade_with_work_in_mid_retry_doubles_nothing() {
     roll("").await;
 }
 
-/// The first new node lifts the schema under the two released ones.
+/// Nodes of both builds use one schema. The last line shows that they have used this server.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_upgrade_on_postgres_doubles_nothing() {
     let Some(server) = Server::start() else { return };
