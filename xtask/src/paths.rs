@@ -1,22 +1,31 @@
-//! `cargo xtask paths`: no public path of `millet` is lost. It compares the pages that `cargo doc` has written with a saved
-//! list, which only grows. Signatures are not compared: the programs in `testkit/released` show those.
+//! `cargo xtask paths`: no public path of `millet` or the kit is lost, and no method of their types. It compares the pages
+//! that `cargo doc` has written with a saved list, which only grows. Signatures are not compared: the programs in
+//! `testkit/released` show those. `derefs` refuses the new methods that would break a program.
+
+mod derefs;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context, Result};
 
-use crate::cargo;
+use crate::{cargo, tidy};
+use derefs::Derefs;
 
 const SAVED: &str = "testkit/released/paths.txt";
 /// The folders of rustdoc's pages, and the paths under which programs name them.
-const CRATES: [(&str, &str); 4] = [
+const CRATES: [(&str, &str); 6] = [
     ("millet", "millet"),
+    ("millet_client", "millet::client"),
     ("millet_core", "millet::core"),
     ("millet_edge", "millet::edge"),
+    ("millet_kit", "millet_kit"),
     ("millet_runtime", "millet::rt::runtime"),
 ];
-/// rustdoc writes pages below the `#[doc(hidden)]` module `commit` too. These parts of it serve only Millet's own crates.
-const HIDDEN: [&str; 3] = ["::commit::rules", "::commit::fields", "::commit::sweeps"];
+/// rustdoc writes pages below the `#[doc(hidden)]` module `commit` too. It serves only Millet's own crates, so no further
+/// path of it is saved.
+const HIDDEN: &str = "millet::rt::runtime::commit::";
+/// Another crate that `millet` exports. Millet does not choose the methods of its types.
+const TOKIO: &str = "millet::rt::tokio";
 /// How the anchors of an item's own parts begin.
 const PARTS: [&str; 7] = [
     "method.",
@@ -37,37 +46,59 @@ const FOREIGN: [&str; 6] = [
     "id=\"aliased-type\"",
 ];
 
-/// True if no saved path is missing. With `is_saving`, new ones are added first.
+/// True if no saved path is missing, and no new method hides a program's. With `is_saving`, new paths are added first.
 pub fn run(root: &Path, is_saving: bool) -> Result<bool> {
-    let mut now = BTreeSet::new();
+    let (mut now, mut derefs) = (BTreeSet::new(), Derefs::default());
     for (folder, path) in CRATES {
-        collect(&cargo::target(root).join("doc").join(folder), path, &mut now)
+        collect(&cargo::target(root).join("doc").join(folder), path, &mut now, &mut derefs)
             .context("write the pages first: cargo xtask check lints --only doc")?;
     }
-    now.retain(|path| !HIDDEN.iter().any(|hidden| path.contains(hidden)));
-    let text = fs::read_to_string(root.join(SAVED)).with_context(|| format!("cannot read {SAVED}"))?;
-    let saved: BTreeSet<_> = text.lines().map(str::to_owned).collect();
+    let tree = tidy::read_tree(root, root)?;
+    let is_source = |path: &str| path.ends_with(".rs") && !tidy::source::is_test_path(path);
+    let sources: Vec<_> = tree.iter().filter(|(path, _)| is_source(path)).map(|(_, text)| &**text).collect();
+    let methods = derefs.list(&sources);
     if is_saving {
-        fs::write(root.join(SAVED), saved.union(&now).flat_map(|path| [path, "\n"]).collect::<String>())?;
+        let promised = now.iter().filter(|path| !path.starts_with(HIDDEN)).cloned();
+        save(root, SAVED, &promised.chain(load(root, SAVED)?).collect())?;
+        save(root, derefs::SAVED, &derefs::with_new_types(&load(root, derefs::SAVED)?, &methods))?;
     }
-    saved.difference(&now).for_each(|path| eprintln!("{path} is gone; bring it back, with #[deprecated]"));
-    Ok(saved.is_subset(&now))
+    let saved = load(root, SAVED)?;
+    let lost =
+        saved.difference(&now).map(|path| format!("{path} is gone; bring it back, with #[deprecated]"));
+    let findings: Vec<_> = lost.chain(derefs::findings(&load(root, derefs::SAVED)?, &methods)).collect();
+    findings.iter().for_each(|finding| eprintln!("{finding}"));
+    Ok(findings.is_empty())
 }
 
-fn collect(folder: &Path, module: &str, found: &mut BTreeSet<String>) -> Result<()> {
+fn load(root: &Path, list: &str) -> Result<BTreeSet<String>> {
+    let text = fs::read_to_string(root.join(list)).with_context(|| format!("cannot read {list}"))?;
+    Ok(text.lines().map(str::to_owned).collect())
+}
+
+fn save(root: &Path, list: &str, lines: &BTreeSet<String>) -> Result<()> {
+    let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
+    fs::write(root.join(list), text).with_context(|| format!("cannot write {list}"))
+}
+
+fn collect(folder: &Path, module: &str, found: &mut BTreeSet<String>, derefs: &mut Derefs) -> Result<()> {
     for entry in fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))? {
         let file = entry?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         if file.is_dir() {
-            collect(&file, &format!("{module}::{name}"), found)?;
+            collect(&file, &format!("{module}::{name}"), found, derefs)?;
             continue;
         }
-        let item = match name.split('.').collect::<Vec<_>>()[..] {
-            ["index", "html"] => module.to_owned(),
-            [_kind, name, "html"] => format!("{module}::{name}"),
-            _ => continue,
-        };
-        found.extend(paths(&item, &fs::read_to_string(&file)?));
+        match name.split('.').collect::<Vec<_>>()[..] {
+            ["index", "html"] => found.extend(paths(module, &fs::read_to_string(&file)?)),
+            [kind, name, "html"] => {
+                let page = fs::read_to_string(&file)?;
+                found.extend(paths(&format!("{module}::{name}"), &page));
+                if !module.starts_with(TOKIO) {
+                    derefs.read(kind, name, &page);
+                }
+            }
+            _ => {}
+        }
     }
     Ok(())
 }
