@@ -2,6 +2,7 @@
 
 #[path = "../programs/342b9e6/chat.rs"]
 mod chat;
+mod fourth;
 mod jobs;
 mod third;
 
@@ -51,13 +52,16 @@ async fn the_released_chat_serves_its_players() {
     assert_eq!(ada.event("said").await["text"], "hello");
 }
 
-/// The first of five free ports in a row, below those that the system hands out. No two tests get the same.
-fn five_ports() -> u16 {
+/// The first of 13 free ports in a row, below those that the system hands out. No two tests get the same.
+fn free_ports() -> u16 {
+    /// `live.py` needs the most.
+    const COUNT: u16 = 13;
+    const ROWS: u32 = 750;
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let are_free =
-        |first: &u16| (*first..first + 5).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    let next = |_| 20_000 + 5 * ((std::process::id() + TRIED.fetch_add(1, Relaxed)) % 2_000) as u16;
-    (0..2_000).map(next).find(are_free).expect("some ports are free")
+        |first: &u16| (*first..first + COUNT).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+    let next = |_| 20_000 + COUNT * ((std::process::id() + TRIED.fetch_add(1, Relaxed)) % ROWS) as u16;
+    (0..ROWS).map(next).find(are_free).expect("some ports are free")
 }
 
 /// Unpacks an archive, and checks that `program` is the one that wrote it. `None` if the test is skipped.
@@ -75,12 +79,28 @@ fn unpack(release: &str, name: &str, program: &str) -> Option<tempfile::TempDir>
     Some(dir)
 }
 
+/// Runs the script `NAME.py` of an archive on these forms of its data. `program` is today's build of `NAME.rs`.
+fn opens_whole(release: &str, name: &str, program: &str, forms: &[&str]) {
+    let Some(dir) = unpack(release, name, &format!("{name}.rs")) else { return };
+    let mut check = Command::new("python3");
+    check.args([&format!("{name}/{name}.py"), "check", program]).args(forms).current_dir(&dir);
+    check.env("BIN", jobs::tools()).env("PORT", free_ports().to_string());
+    if forms.contains(&"postgres") {
+        let Some(initdb) = millet_test_postgres::program("initdb") else {
+            return skip(&format!("the PostgreSQL dump of {release}"), "postgresql");
+        };
+        check.env("PG_BIN", initdb.parent().expect("a folder"));
+    }
+    let printed = said(&mut check).expect("all is as before");
+    assert!(printed.contains(&format!("{0} of {0} hold", forms.len())), "{printed}");
+}
+
 #[test]
 fn reminders_users_and_odd_states_of_the_second_release_open_whole() {
     let Some(dir) = unpack("342b9e6", "reminders", "stored.rs") else { return };
     let unpacked = dir.path().join("reminders");
     let args =
-        ["check.py", env!("CARGO_BIN_EXE_stored"), "data", "reminders.answers", &five_ports().to_string()];
+        ["check.py", env!("CARGO_BIN_EXE_stored"), "data", "reminders.answers", &free_ports().to_string()];
     let printed = said(Command::new("python3").args(args).current_dir(unpacked)).expect("all is as before");
     assert!(printed.contains("answers as before"), "{printed}");
 }

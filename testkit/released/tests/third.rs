@@ -1,28 +1,14 @@
 //! The data of 6bfb1ff8: the whole kit in every form, and stored work in mid-retry.
 
-use std::process::Command;
-
-use millet_testkit::{process::said, skip, until_async};
+use millet_testkit::until_async;
 
 use crate::{
-    five_ports,
-    jobs::{KINDS, LIMIT, Seat, tools},
-    unpack,
+    jobs::{KINDS, LIMIT, Seat},
+    opens_whole, unpack,
 };
 
 fn kit_opens_whole(forms: &[&str]) {
-    let Some(dir) = unpack("6bfb1ff8", "kit", "kit.rs") else { return };
-    let mut check = Command::new("python3");
-    check.args(["kit/kit.py", "check", env!("CARGO_BIN_EXE_kit-6bfb1ff8")]).args(forms).current_dir(&dir);
-    check.env("BIN", tools()).env("PORT", five_ports().to_string());
-    if forms.contains(&"postgres") {
-        let Some(initdb) = millet_test_postgres::program("initdb") else {
-            return skip("the_kit_opens_from_its_postgres_dump", "postgresql");
-        };
-        check.env("PG_BIN", initdb.parent().expect("a folder"));
-    }
-    let printed = said(&mut check).expect("all is as before");
-    assert!(printed.contains(&format!("{0} of {0} hold", forms.len())), "{printed}");
+    opens_whole("6bfb1ff8", "kit", env!("CARGO_BIN_EXE_kit-6bfb1ff8"), forms);
 }
 
 #[test]

@@ -1,0 +1,39 @@
+//! A grain with a resource, a timer, and slow work beside its turns.
+
+use std::{sync::Arc, time::Duration};
+
+use millet::all::*;
+
+/// Asks for the price of a coin, and blocks its thread meanwhile: a database, say.
+pub struct PriceFeed(pub Box<dyn Fn() -> u64 + Send + Sync>);
+
+/// Knows the latest price.
+#[derive(Grain)]
+#[grain(activate = Self::start)]
+pub struct Exchange {
+    #[resource]
+    feed: Arc<PriceFeed>,
+    price: Option<u64>,
+}
+
+impl Exchange {
+    async fn start(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        ctx.timer(Duration::ZERO, Some(Duration::from_secs(5)), |exchange, ctx| {
+            Box::pin(async move { exchange.refresh(ctx) })
+        });
+        Ok(())
+    }
+
+    fn refresh(&self, ctx: &Ctx<Self>) {
+        let feed = Arc::clone(&self.feed);
+        ctx.spawn_blocking(move || (feed.0)(), |exchange, _ctx, price| exchange.price = Some(price));
+    }
+}
+
+#[millet::grain(name = "guide.Exchange", key = text)]
+impl Exchange {
+    /// Returns the latest price, if one is known.
+    async fn price(&self) -> Option<u64> {
+        self.price
+    }
+}
