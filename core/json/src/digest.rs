@@ -6,7 +6,7 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use crate::{Error, roomy, scan::short_word};
+use crate::{Error, collect::collect_in_loops, scan::short_word, stack};
 
 /// The number of a value.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
@@ -83,12 +83,27 @@ pub(crate) struct Digest {
 impl Digest {
     #[inline]
     fn inner(self, value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
-        let level = self.level + 1;
-        roomy(level, || value.serialize(Digest { level }))
+        let inner = Digest { level: self.level + 1 };
+        if stack::is_low_at(inner.level) { inner.on_new_stack(&value) } else { value.serialize(inner) }
+    }
+    #[cold]
+    fn on_new_stack(self, value: &dyn Part) -> Result<u64, Error> {
+        stack::on_new_stack(stack::MORE, || value.digest(self))
     }
     #[inline]
     fn inside(self, kind: Kind, seed: u64) -> Inside {
         Inside { digest: self, kind, seed, sum: 0, next: 0, key: 0 }
+    }
+}
+
+/// As [`stack::Part`], for a serializer that returns a number.
+trait Part {
+    fn digest(&self, at: Digest) -> Result<u64, Error>;
+}
+
+impl<T: Serialize + ?Sized> Part for &T {
+    fn digest(&self, at: Digest) -> Result<u64, Error> {
+        T::serialize(self, at)
     }
 }
 
@@ -114,6 +129,7 @@ impl Serializer for Digest {
     type SerializeStruct = Inside;
     type SerializeStructVariant = Inside;
 
+    collect_in_loops!();
     scalars! {
         serialize_bool bool => Kind::Bool;
         serialize_i8 i8 => Kind::Signed(1);
@@ -223,9 +239,9 @@ pub(crate) struct Inside {
 
 impl Inside {
     #[inline]
-    fn add(&mut self, key: u64, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+    fn add(&mut self, key: u64, value: u64) -> Result<(), Error> {
         self.next += 1;
-        self.sum = self.sum.wrapping_add(mix(key, self.digest.inner(value)?));
+        self.sum = self.sum.wrapping_add(mix(key, value));
         Ok(())
     }
     #[inline]
@@ -239,7 +255,7 @@ impl SerializeSeq for Inside {
     type Error = Error;
     #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.add(0, value)
+        self.add(0, self.digest.inner(value)?)
     }
     #[inline]
     fn end(self) -> Result<u64, Error> {
@@ -254,7 +270,7 @@ macro_rules! tuples {
             type Error = Error;
             #[inline]
             fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-                self.add(self.next, value)
+                self.add(self.next, self.digest.inner(value)?)
             }
             #[inline]
             fn end(self) -> Result<u64, Error> {
@@ -277,7 +293,7 @@ impl SerializeMap for Inside {
         Ok(())
     }
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.add(self.key, value)
+        self.add(self.key, self.digest.inner(value)?)
     }
     #[inline]
     fn end(self) -> Result<u64, Error> {
@@ -296,7 +312,7 @@ macro_rules! structs {
                 name: &'static str,
                 value: &T,
             ) -> Result<(), Error> {
-                self.add(text(name.as_bytes()), value)
+                self.add(text(name.as_bytes()), self.digest.inner(value)?)
             }
             #[inline]
             fn end(self) -> Result<u64, Error> {

@@ -61,6 +61,22 @@ fn in_member(error: Error, reader: &Reader<'_>, at: usize) -> Error {
     error.in_member(&Cursor { at, ..reader.cursor }.key().unwrap_or_default())
 }
 
+/// Adds to the error for a missing field which members nobody reads, of the object at `start`.
+#[cold]
+pub(crate) fn beside_others(error: Error, start: Cursor<'_>, fields: &'static [&'static str]) -> Error {
+    error.beside(|| crate::raw::others(start, fields))
+}
+
+/// The error for an object, or a list after so many items, that goes on where its type ends.
+#[cold]
+pub(crate) fn too_long(item_count: Option<usize>) -> Error {
+    match item_count {
+        None => Error::new("expected an object with fewer fields"),
+        Some(0) => Error::new("expected an empty list"),
+        Some(count) => Error::new(format!("expected a list of {count} items, found more")),
+    }
+}
+
 impl<'de> MapAccess<'de> for Members<'_, 'de> {
     type Error = Error;
     #[inline]
@@ -73,16 +89,23 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
         }
         self.key_at = self.reader.cursor.at;
         let key = Key { text: self.reader.cursor.key()?, reader: self.reader };
-        seed.deserialize(key).map(Some).map_err(|e| in_member(e, self.reader, self.key_at))
+        match seed.deserialize(key) {
+            Ok(key) => Ok(Some(key)),
+            Err(e) => Err(in_member(e, self.reader, self.key_at)),
+        }
     }
 
     #[inline]
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
         let reader = &mut *self.reader;
-        if reader.is_unwanted()? {
-            return seed.deserialize(Unwanted(reader)).map_err(|e| in_member(e, self.reader, self.key_at));
+        let value = match reader.is_unwanted()? {
+            true => seed.deserialize(Unwanted(reader)),
+            false => seed.deserialize(reader),
+        };
+        match value {
+            Ok(value) => Ok(value),
+            Err(e) => Err(in_member(e, self.reader, self.key_at)),
         }
-        seed.deserialize(reader).map_err(|e| in_member(e, self.reader, self.key_at))
     }
 }
 

@@ -13,17 +13,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use serde::{Deserialize, Serialize};
-
 use crate::{
-    Form, Written,
-    digest::digest,
+    Written,
+    erased::{Read, Value},
     lost::{Unmatched, passed},
     raw::{Inside, Node, parse, same},
-    read::{Seen, read, read_with},
+    read::Seen,
     roomy,
     shape::{Shapes, hash},
-    variants, written,
+    variants,
 };
 
 /// What nobody read of a value.
@@ -62,19 +60,14 @@ struct Item {
 }
 
 /// What is kept of `json`, from which `value` was read.
-pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(json: &str, value: &T) -> Option<Kept> {
-    let passes = |places: &[usize]| read_with::<T>(json, Form::Stored, places, &mut Seen::default()).is_ok();
-    let reads_the_same = |json: &str| matches!(read::<T>(json, Form::Stored), Ok(other) if digest(&other).ok() == digest(value).ok());
-    beyond(json, written(value, Form::Stored, false).ok()?, &passes, &reads_the_same)
-}
-
-/// The part of [`unread`] that is the same for all types. `passes` says whether the type passes over these places.
-fn beyond(
-    json: &str,
-    Written { json: known, shapes }: Written,
-    passes: &dyn Fn(&[usize]) -> bool,
-    reads_the_same: &dyn Fn(&str) -> bool,
-) -> Option<Kept> {
+pub(crate) fn unread(json: &str, value: &dyn Value, read: Read) -> Option<Kept> {
+    let passes = &|places: &[usize]| read(json, places, &mut Seen::default(), &mut |_| ()).is_ok();
+    let reads_the_same = &|json: &str| {
+        let mut is_same = false;
+        let mut compare = |other: &dyn Value| is_same = other.digest().ok() == value.digest().ok();
+        read(json, &[], &mut Seen::default(), &mut compare).is_ok() && is_same
+    };
+    let Written { json: known, shapes } = value.written(false).ok()?;
     if known == json {
         return None;
     }

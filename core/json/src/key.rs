@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use serde::{
-    de::{Deserializer, Error as _, IntoDeserializer as _, Unexpected, Visitor},
+    de::{Deserializer, Error as _, Expected, IntoDeserializer as _, Unexpected, Visitor},
     forward_to_deserialize_any,
     ser::{Impossible, Serialize, Serializer},
 };
@@ -43,8 +43,8 @@ pub(crate) fn is_doubtful(text: &str) -> bool {
 }
 
 impl Key<'_, '_> {
-    fn other<'de>(&self, visitor: &impl Visitor<'de>) -> Error {
-        Error::invalid_type(Unexpected::Str(&self.text), visitor)
+    fn other(&self, expected: &dyn Expected) -> Error {
+        Error::invalid_type(Unexpected::Str(&self.text), expected)
     }
 }
 
@@ -194,7 +194,7 @@ impl<'de> Deserializer<'de> for Unwanted<'_, 'de> {
 }
 
 /// Writes a member's name.
-pub(crate) struct KeyWriter<'w, 'a>(pub &'w mut Writer<'a>);
+pub(crate) struct KeyWriter<'w>(pub &'w mut Writer);
 
 fn no_key<T>() -> Result<T, Error> {
     let what =
@@ -212,7 +212,7 @@ macro_rules! quoted {
     )*};
 }
 
-impl Serializer for KeyWriter<'_, '_> {
+impl Serializer for KeyWriter<'_> {
     type Ok = ();
     type Error = Error;
     type SerializeSeq = Impossible<(), Error>;
@@ -306,7 +306,7 @@ impl Serializer for KeyWriter<'_, '_> {
     }
 }
 
-impl KeyWriter<'_, '_> {
+impl KeyWriter<'_> {
     fn quoted(self, v: &impl Serialize) -> Result<(), Error> {
         self.0.put("\"")?;
         self.0.scalar(v)?;

@@ -4,10 +4,10 @@ use serde::Serialize;
 
 use crate::{
     Copy, Error, Form, Written,
-    digest::digest,
+    erased::Value,
     named,
     raw::{Inside, Node, members, parse},
-    roomy, write, written,
+    roomy, write,
 };
 
 /// A value as its type writes it, without unknown fields.
@@ -28,10 +28,11 @@ impl Known {
     /// # Errors
     /// As [`write()`].
     pub fn of<T: Serialize>(value: &T) -> Result<Self, Error> {
-        Self::new(written(value, Form::Stored, false)?, digest(value)?)
+        Self::new(value)
     }
 
-    fn new(Written { json, shapes }: Written, whole: u64) -> Result<Self, Error> {
+    fn new(value: &dyn Value) -> Result<Self, Error> {
+        let (Written { json, shapes }, whole) = (value.written(false)?, value.digest()?);
         let node = parse(&json)?;
         let [id, kind] = ["id", "kind"].map(|name| shapes.first(node.at).and(node.print_of(name)));
         Ok(Self { json, whole, id, kind })

@@ -16,13 +16,16 @@
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
 //!   `shape`: which variant an object is; `variants`: those that a type does not know; `twice`: a field under two names.
+//! - `erased`: values without their types, so that [`load`] and [`save`] are compiled once.
 //! - `lost`: what a type does not know, and `keep` has no place for; `skips`: what it has skipped of a message.
 //! - `known`: recognises a value that has moved; `versioned`: the form of a value with a version.
 //! - `resolve` with `mismatch`: which texts stand for numbers or bytes; `quote`: long integers in JSON that others wrote.
-//! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
+//! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack; `stack`: room for deep values.
 
+mod collect;
 mod copy;
 mod digest;
+mod erased;
 mod error;
 mod inside;
 mod keep;
@@ -39,6 +42,7 @@ mod resolve;
 mod scan;
 mod shape;
 mod skips;
+mod stack;
 pub mod travel;
 mod twice;
 mod variants;
@@ -56,11 +60,12 @@ pub use self::{
     quote::quote_long_integers,
 };
 use self::{
-    digest::digest,
+    erased::{Read, Value},
     keep::Back,
-    read::{Reader, Seen, read, read_with},
+    read::{Reader, Seen, read_sent, read_stored},
     resolve::Guess,
     shape::Shapes,
+    stack::roomy,
     write::Writer,
 };
 
@@ -95,11 +100,9 @@ pub fn write<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<String, Err
 /// # Errors
 /// As [`write()`].
 pub fn write_up_to<T: Serialize + ?Sized>(value: &T, form: Form, limit: usize) -> Result<String, Error> {
-    let mut out = Vec::with_capacity(128);
-    let mut writer = Writer::new(&mut out, form);
-    writer.limit = limit;
-    value.serialize(&mut writer)?;
-    String::from_utf8(out).map_err(|e| Error::new(e.to_string()))
+    let mut writer = Writer::new(form, limit);
+    let result = value.serialize(&mut writer);
+    writer.finish(result)
 }
 
 /// What a type has written.
@@ -108,21 +111,12 @@ struct Written {
     shapes: Shapes,
 }
 
-fn written<T: Serialize + ?Sized>(value: &T, form: Form, marked: bool) -> Result<Written, Error> {
-    let mut out = Vec::with_capacity(128);
-    let mut writer = Writer::new(&mut out, form);
-    (writer.marked, writer.shapes) = (marked, Some(Shapes::default()));
-    value.serialize(&mut writer)?;
-    let shapes = writer.shapes.take().unwrap_or_default();
-    Ok(Written { json: String::from_utf8(out).map_err(|e| Error::new(e.to_string()))?, shapes })
-}
-
 /// A value from JSON that somebody has sent.
 ///
 /// # Errors
 /// With the path of the field that is wrong.
 pub fn parse<T: for<'de> Deserialize<'de>>(json: &str) -> Result<T, Error> {
-    read(json, Form::Sent)
+    read_sent(json)
 }
 
 /// The members of a JSON object that somebody has sent, in order, as JSON.
@@ -155,35 +149,37 @@ pub struct Loaded<T> {
 /// # Errors
 /// With the path of the field that is wrong.
 pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loaded<T>, Error> {
-    let json = std::str::from_utf8(json).map_err(|e| Error::new(format!("this is no JSON: {e}")))?;
+    let json = text_of(json)?;
     let mut seen = Seen { notes_variants: true, ..Seen::default() };
-    let value = match read_with(json, Form::Stored, &[], &mut seen) {
-        Ok(value) => value,
-        Err(error) => return load_conflicting(json, error),
+    let (value, mended) = match read_stored::<T>(json, &[], &mut seen) {
+        Ok(value) => (value, None),
+        Err(error) => {
+            let Some(mended) = mend_conflicts(json, &error, erased::read::<T>) else { return Err(error) };
+            let Ok(value) = read_stored(&mended.0, &[], &mut seen) else { return Err(error) };
+            (value, Some(mended))
+        }
     };
-    let kept = if seen.unread { keep::unread(json, &value) } else { None };
+    let kept = match mended {
+        None if !seen.unread => None,
+        None => keep::unread(json, &value, erased::read::<T>),
+        Some((json, names)) => Kept::with_lost(keep::unread(&json, &value, erased::read::<T>), names),
+    };
     Ok(Loaded { value, kept })
 }
 
-/// Reads a value whose only fault is a field under two of its names.
+/// Mends a value whose only fault is a field under two of its names. Also returns the names that were set aside.
 #[cold]
-fn load_conflicting<T: Serialize + for<'de> Deserialize<'de>>(
-    json: &str,
-    error: Error,
-) -> Result<Loaded<T>, Error> {
+fn mend_conflicts(json: &str, error: &Error, read: Read) -> Option<(String, BTreeSet<String>)> {
     let twice_at = |json: &str| {
         let mut seen = Seen::default();
-        matches!(read_with::<T>(json, Form::Stored, &[], &mut seen), Err(e) if e.is_twice())
-            .then_some(seen.end)
+        read(json, &[], &mut seen, &mut |_| ()).is_err_and(|e| e.is_twice()).then_some(seen.end)
     };
-    let mut seen = Seen { notes_variants: true, ..Seen::default() };
-    if error.is_twice()
-        && let Some((json, names)) = twice::set_aside(json, &twice_at)
-        && let Ok(value) = read_with(&json, Form::Stored, &[], &mut seen)
-    {
-        return Ok(Loaded { kept: Kept::with_lost(keep::unread(&json, &value), names), value });
-    }
-    Err(error)
+    if error.is_twice() { twice::set_aside(json, &twice_at) } else { None }
+}
+
+#[inline]
+fn text_of(json: &[u8]) -> Result<&str, Error> {
+    std::str::from_utf8(json).map_err(|e| Error::new(format!("this is no JSON: {e}")))
 }
 
 /// A value as it is to be stored.
@@ -204,25 +200,44 @@ pub fn save<'a, T: Serialize + for<'de> Deserialize<'de>>(
     value: &T,
     kept: Option<&'a Kept>,
 ) -> Result<Saved<'a>, Error> {
-    let wanted = digest(value)?;
+    save_erased(value, erased::read::<T>, kept)
+}
+
+fn save_erased<'a>(value: &dyn Value, read: Read, kept: Option<&'a Kept>) -> Result<Saved<'a>, Error> {
+    let wanted = value.digest()?;
+    let is_read_back = |json: &str| erased::digest_in(json, read) == Some(wanted);
     if let Some(kept) = kept {
         for marked in [false, true] {
-            let Back { json, kept, dropped } = kept.put_back(&written(value, Form::Stored, marked)?);
-            if read_back::<T>(&json, wanted).is_ok() {
+            let Back { json, kept, dropped } = kept.put_back(&value.written(marked)?);
+            if is_read_back(&json) {
                 return Ok(Saved { json, kept, dropped });
             }
         }
     }
-    let dropped = kept.map(Kept::all).unwrap_or_default();
-    let plain = write(value, Form::Stored)?;
-    let Err(why) = read_back::<T>(&plain, wanted) else {
-        return Ok(Saved { json: plain, kept: None, dropped });
-    };
-    let marked = written(value, Form::Stored, true)?.json;
-    match read_back::<T>(&marked, wanted) {
-        Ok(()) => Ok(Saved { json: marked, kept: None, dropped }),
-        Err(_) => Err(why.explain(&plain)),
+    let mut json = value.json(usize::MAX)?;
+    if !is_read_back(&json) {
+        let marked = value.written(true)?.json;
+        if !is_read_back(&marked) {
+            return Err(why_not_read_back(&json, read));
+        }
+        json = marked;
     }
+    Ok(Saved { json, kept: None, dropped: kept.map(Kept::all).unwrap_or_default() })
+}
+
+#[cold]
+fn why_not_read_back(written: &str, read: Read) -> Error {
+    let mut back = String::new();
+    let mut write_again = |value: &dyn Value| back = value.json(usize::MAX).unwrap_or_default();
+    if let Err(why) = read(written, &[], &mut Seen::default(), &mut write_again) {
+        return why.read_back();
+    }
+    let differs = match (raw::parse(written), raw::parse(&back)) {
+        (Ok(written), Ok(back)) => raw::difference(&written, &back),
+        (Err(e), _) | (_, Err(e)) => Some(e),
+    };
+    let another = "is read back as another variant: an enum without tags takes the first one that fits";
+    differs.unwrap_or_else(|| Error::new(another))
 }
 
 /// A value for people, with what was kept: as [`save`] has it, but not read back.
@@ -230,75 +245,13 @@ pub fn save<'a, T: Serialize + for<'de> Deserialize<'de>>(
 /// # Errors
 /// As [`write_up_to`]; what was kept does not count.
 pub fn show<T: Serialize>(value: &T, kept: Option<&Kept>, limit: usize) -> Result<String, Error> {
-    let plain = write_up_to(value, Form::Stored, limit)?;
+    show_erased(value, kept, limit)
+}
+
+fn show_erased(value: &dyn Value, kept: Option<&Kept>, limit: usize) -> Result<String, Error> {
+    let plain = value.json(limit)?;
     match kept {
-        Some(kept) => Ok(kept.put_back(&written(value, Form::Stored, false)?).json),
+        Some(kept) => Ok(kept.put_back(&value.written(false)?).json),
         None => Ok(plain),
-    }
-}
-
-/// What became of a value that was written.
-enum Lost<T> {
-    Unreadable(Error),
-    Changed(T),
-}
-
-/// Whether `json` is read as the value of this digest.
-fn read_back<T: Serialize + for<'de> Deserialize<'de>>(json: &str, wanted: u64) -> Result<(), Lost<T>> {
-    let back = read::<T>(json, Form::Stored).map_err(Lost::Unreadable)?;
-    match digest(&back) {
-        Ok(found) if found == wanted => Ok(()),
-        Ok(_) | Err(_) => Err(Lost::Changed(back)),
-    }
-}
-
-impl<T: Serialize> Lost<T> {
-    #[cold]
-    fn explain(self, written: &str) -> Error {
-        let back = match self {
-            Self::Unreadable(why) => return why.read_back(),
-            Self::Changed(back) => write(&back, Form::Stored).unwrap_or_default(),
-        };
-        let differs = match (raw::parse(written), raw::parse(&back)) {
-            (Ok(written), Ok(back)) => raw::difference(&written, &back),
-            (Err(e), _) | (_, Err(e)) => Some(e),
-        };
-        let another = "is read back as another variant: an enum without tags takes the first one that fits";
-        differs.unwrap_or_else(|| Error::new(another))
-    }
-}
-
-/// A stack grows before it is full: how much is left is looked at every so many levels.
-const LOOK_EVERY: usize = 8;
-/// What so many levels take at most, in a build without optimisation.
-const RED_ZONE: usize = 256 * 1024;
-const MORE: usize = 2 * 1024 * 1024;
-/// What one level takes at most.
-const LEVEL: usize = RED_ZONE / LOOK_EVERY;
-
-/// Runs what goes one level deeper.
-#[inline]
-fn roomy<T>(level: usize, deeper: impl FnOnce() -> T) -> T {
-    if level.is_multiple_of(LOOK_EVERY) && is_stack_low() { on_new_stack(deeper) } else { deeper() }
-}
-
-fn is_stack_low() -> bool {
-    stacker::remaining_stack().is_none_or(|left| left < RED_ZONE)
-}
-
-/// Out of line, so that [`roomy`] stays small enough to be inlined for every field.
-#[cold]
-#[inline(never)]
-fn on_new_stack<T>(deeper: impl FnOnce() -> T) -> T {
-    stacker::grow(MORE, deeper)
-}
-
-/// Runs what goes so many levels deeper without asking again.
-#[inline]
-fn room_for<T>(levels: usize, deeper: impl FnOnce() -> T) -> T {
-    if levels > LOOK_EVERY {
-        stacker::maybe_grow(levels * LEVEL, levels * LEVEL + MORE, deeper)
-    } else {
-        deeper()
     }
 }

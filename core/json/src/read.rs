@@ -8,23 +8,25 @@
 
 mod numbers;
 mod seen;
+mod whole;
 
 use std::borrow::Cow;
 
 use base64::Engine as _;
 use serde::de::{
-    Deserialize, Deserializer, Error as _, IntoDeserializer as _, Unexpected, Visitor, value::MapDeserializer,
+    Deserializer, Error as _, Expected, IntoDeserializer as _, Unexpected, Visitor, value::MapDeserializer,
 };
 
-pub(crate) use self::seen::Seen;
+pub(crate) use self::{
+    seen::Seen,
+    whole::{read_sent, read_stored},
+};
 use crate::{
     Error, Form, LEVELS, RAW, SOME,
-    inside::{Items, Members, Variant},
-    mismatch,
-    resolve::{self, Guess, SPOILED, bytes},
-    roomy,
+    inside::{Items, Members, Variant, beside_others, too_long},
+    resolve::{Guess, SPOILED, bytes},
     scan::{Cursor, Number, is_base64, number_in, odd_number},
-    skips,
+    skips, stack,
 };
 
 /// Reads one text.
@@ -42,42 +44,8 @@ pub(crate) struct Reader<'de> {
     pub(crate) unwanted: &'de [usize],
 }
 
-/// A value from JSON.
-pub(crate) fn read<T: for<'de> Deserialize<'de>>(text: &str, form: Form) -> Result<T, Error> {
-    read_with(text, form, &[], &mut Seen::default())
-}
-
-/// As [`read`]; fails if a member at one of the places `unwanted` is read.
-pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
-    text: &str,
-    form: Form,
-    unwanted: &[usize],
-    seen: &mut Seen,
-) -> Result<T, Error> {
-    let mut once = |guess: Guess<'_>| {
-        let mut reader = Reader::new(text, form, guess, unwanted);
-        reader.seen.notes_variants = seen.notes_variants;
-        let value = T::deserialize(&mut reader).and_then(|value| reader.cursor.end().map(|()| value));
-        *seen = Seen { end: reader.cursor.at, ..reader.seen };
-        (value, reader.seen)
-    };
-    if form == Form::Sent {
-        let mut seen = Seen::default();
-        let (first, has_refused) = mismatch::watched(|| {
-            let read;
-            (read, seen) = once(Guess::Text);
-            read
-        });
-        let Some(doubts) = seen.doubts(has_refused) else { return first };
-        return resolve::read(&[text], first, doubts, &mut 0, |guess| once(guess).0);
-    }
-    match once(Guess::Text) {
-        (Err(first), Seen { doubtful: true, .. }) => once(Guess::Number).0.map_err(|_| first),
-        (read, _) => read,
-    }
-}
-
 impl<'de> Reader<'de> {
+    #[inline]
     pub fn new(text: &'de str, form: Form, guess: Guess<'de>, unwanted: &'de [usize]) -> Self {
         let (cursor, seen) = (Cursor::new(text), Seen::default());
         Self { cursor, form, guess, compact: false, level: 0, untyped: 0, seen, unwanted }
@@ -104,48 +72,60 @@ impl<'de> Reader<'de> {
         false
     }
 
-    /// Passes over the opening bracket and reads what is in it.
-    fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+    /// Passes over an opening bracket.
+    #[inline]
+    fn enter(&mut self) -> Result<(), Error> {
         if self.level == LEVELS {
             return Err(Error::too_deep());
         }
         self.cursor.at += 1;
         self.level += 1;
-        let read = roomy(self.level, || read(self));
+        Ok(())
+    }
+
+    /// Passes over the opening bracket and reads what is in it.
+    fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+        self.enter()?;
+        let read = match stack::is_low_at(self.level) {
+            false => read(self),
+            true => stack::on_new_stack(stack::MORE, || read(self)),
+        };
         self.level -= 1;
         read
     }
 
-    fn list<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+    /// Reads the list or the object that `opens` with this bracket. A struct may be either, and is compiled once for both.
+    #[inline]
+    fn container<V: Visitor<'de>>(&mut self, opens: u8, visitor: V) -> Result<V::Value, Error> {
         self.inside(|reader| {
             let mut items = Items::new(reader);
-            let value = visitor.visit_seq(&mut items)?;
-            let next = items.next;
-            match reader.cursor.take(b']')? {
-                true => Ok(value),
-                false if next == 0 => Err(Error::new("expected an empty list")),
-                false => Err(Error::new(format!("expected a list of {next} items, found more"))),
+            let (value, item_count) = match opens {
+                b'[' => (visitor.visit_seq(&mut items), Some(items.next)),
+                _ => (visitor.visit_map(Members::new(reader)), None),
+            };
+            match value {
+                Ok(_) if let Err(error) = reader.close(item_count) => Err(error),
+                value => value,
             }
         })
     }
 
-    fn object<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
-        self.inside(|reader| {
-            let value = visitor.visit_map(Members::new(reader))?;
-            match reader.cursor.take(b'}')? {
-                true => Ok(value),
-                false => Err(Error::new("expected an object with fewer fields")),
-            }
-        })
+    /// Passes over the closing bracket of an object, or of a list of which so many items were read.
+    #[inline]
+    fn close(&mut self, item_count: Option<usize>) -> Result<(), Error> {
+        match self.cursor.take(if item_count.is_some() { b']' } else { b'}' })? {
+            true => Ok(()),
+            false => Err(too_long(item_count)),
+        }
     }
 
     /// Something that is not what was asked for.
     #[cold]
-    fn other<V: Visitor<'de>>(&mut self, visitor: &V) -> Error {
+    fn other(&mut self, expected: &dyn Expected) -> Error {
         let found = match self.cursor.peek() {
             Err(ended) => return ended,
             Ok(b'"') => match self.cursor.string() {
-                Ok(text) => return Error::invalid_type(Unexpected::Str(&text), visitor),
+                Ok(text) => return Error::invalid_type(Unexpected::Str(&text), expected),
                 Err(wrong) => return wrong,
             },
             Ok(b'{') => Unexpected::Map,
@@ -160,7 +140,7 @@ impl<'de> Reader<'de> {
                 Ok(number) => Unexpected::Float(number.to_f64().unwrap_or(f64::INFINITY)),
             },
         };
-        Error::invalid_type(found, visitor)
+        Error::invalid_type(found, expected)
     }
 
     /// A text where anything is taken.
@@ -207,8 +187,8 @@ pub(crate) fn visit_text<'de, V: Visitor<'de>>(text: Cow<'de, str>, visitor: V) 
 }
 
 #[cold]
-pub(crate) fn out_of_range<'de, V: Visitor<'de>>(text: &str, visitor: &V) -> Error {
-    Error::invalid_value(Unexpected::Other(text), visitor)
+pub(crate) fn out_of_range(text: &str, expected: &dyn Expected) -> Error {
+    Error::invalid_value(Unexpected::Other(text), expected)
 }
 
 macro_rules! integers {
@@ -285,11 +265,15 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         // Whoever takes anything looks through it later, on a stack of which we see nothing.
         let levels = if self.untyped == 0 { self.cursor.levels() } else { 0 };
         self.untyped += 1;
-        let read = crate::room_for(levels, || match (opens, self.wrapped()) {
-            (b'{', true) => self.unwrap(visitor),
-            (b'{', false) => self.object(visitor),
-            _ => self.list(visitor),
-        });
+        let new_stack = stack::needed_for(levels);
+        let read = || match opens == b'{' && self.wrapped() {
+            true => self.unwrap(visitor),
+            false => self.container(opens, visitor),
+        };
+        let read = match new_stack {
+            None => read(),
+            Some(bytes) => stack::on_new_stack(bytes, read),
+        };
         self.untyped -= 1;
         read
     }
@@ -352,7 +336,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match (self.cursor.peek()?, self.form) {
-            (b'[', _) => self.list(visitor),
+            (b'[', _) => self.container(b'[', visitor),
             (b'"', Form::Stored) => visitor.visit_byte_buf(self.cursor.string()?.into_owned().into_bytes()),
             (b'"', Form::Sent) => visitor.visit_byte_buf(bytes::decoded(&self.cursor.string()?)?),
             _ => Err(self.other(&visitor)),
@@ -396,7 +380,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.cursor.peek()? {
-            b'[' => self.list(visitor),
+            b'[' => self.container(b'[', visitor),
             _ => Err(self.other(&visitor)),
         }
     }
@@ -414,7 +398,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.cursor.peek()? {
-            b'{' => self.object(visitor),
+            b'{' => self.container(b'{', visitor),
             _ => Err(self.other(&visitor)),
         }
     }
@@ -425,11 +409,14 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.cursor.peek()? {
-            // As its fields in order: how a struct is read that was a tuple once.
-            b'[' => self.list(visitor),
+            // A list has its fields in order: that is how a struct is read that was a tuple once.
+            b'[' => self.container(b'[', visitor),
             b'{' => {
                 let start = self.cursor;
-                self.object(visitor).map_err(|e| e.beside(|| crate::raw::others(start, fields)))
+                match self.container(b'{', visitor) {
+                    Ok(value) => Ok(value),
+                    Err(error) => Err(beside_others(error, start, fields)),
+                }
             }
             _ => Err(self.other(&visitor)),
         }

@@ -20,6 +20,7 @@ use self::{
 use crate::{
     Error,
     mismatch::{self, Mismatch, Scalar},
+    read::Seen,
 };
 
 /// A sender can cause reads of so many bytes in all, but no fewer and no more reads than the next two say.
@@ -65,6 +66,12 @@ impl Guess<'_> {
         self == Self::Number || self.has_chosen(text)
     }
 
+    /// Whether the value of this read is to be thrown away.
+    #[inline]
+    pub fn is_probe(self) -> bool {
+        matches!(self, Self::Spoiled(..) | Self::Listed(Lists { is_probe: true, .. }))
+    }
+
     #[inline]
     pub fn has_chosen(self, text: &str) -> bool {
         match self {
@@ -81,29 +88,20 @@ impl Guess<'_> {
     }
 }
 
-/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the result of [`Guess::Text`].
+/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. The first guess is [`Guess::Text`].
 /// `reads` counts the attempts, so that several searches in the same texts share one budget.
-#[cold]
-pub(crate) fn read<T>(
-    texts: &[&str],
-    first: Result<T, Error>,
-    doubts: Doubts,
+pub(crate) fn read<'a>(
+    texts: impl Iterator<Item = &'a str>,
     reads: &mut usize,
-    mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
-) -> Result<T, Error> {
-    let mut value = None;
-    let first = first.map(|read| value = Some(read));
-    decide(texts, first, doubts, reads, &mut |guess| {
-        let read = attempt(guess)?;
-        if !matches!(guess, Guess::Spoiled(..) | Guess::Listed(Lists { is_probe: true, .. })) {
-            value = Some(read);
-        }
-        Ok(())
-    })?;
-    Ok(value.expect("an attempt has succeeded"))
+    attempt: &mut dyn FnMut(Guess<'_>, &mut Seen) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut seen = Seen::default();
+    let (first, has_refused) = mismatch::watched(|| attempt(Guess::Text, &mut seen));
+    let Some(doubts) = seen.doubts(has_refused) else { return first };
+    decide(&Vec::from_iter(texts), first, doubts, reads, &mut |guess| attempt(guess, &mut seen))
 }
 
-/// Not generic, so that it is compiled once.
+#[cold]
 fn decide(
     texts: &[&str],
     first: Result<(), Error>,

@@ -1,9 +1,6 @@
 //! Which objects a type has written, beside their text: what tells one variant of an enum from another.
 
-use std::{
-    any::type_name,
-    hash::{DefaultHasher, Hash, Hasher as _},
-};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 /// Of every list and object of a text, in order.
 #[derive(Default)]
@@ -81,17 +78,17 @@ impl Shapes {
     }
 
     /// A key of the map that is open: a field as well, of a struct with flattened ones, if it is a plain `str`.
-    pub fn key<K: ?Sized>(&mut self, name: &str) {
-        let is_field = type_name::<K>() == "str";
+    /// `of` is the name of its type.
+    pub fn key(&mut self, of: &str, name: &str) {
+        let is_field = of == "str";
         self.change(|shape| {
             shape.key = is_field.then(|| hash(name));
             shape.is_map |= !is_field;
         });
     }
 
-    /// What the field or the key has.
-    pub fn value<T: ?Sized>(&mut self, value: &[u8]) {
-        let of = type_name::<T>();
+    /// What the field or the key has. `of` is the name of its type.
+    pub fn value(&mut self, of: &str, value: &[u8]) {
         // serde writes an enum's tag as a `str`, which no field of a struct can be.
         let is_tag = matches!(of, "str" | "&str")
             || of.ends_with("::AdjacentlyTaggedEnumVariant")

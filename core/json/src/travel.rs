@@ -17,7 +17,7 @@ use serde::{
 };
 
 use crate::{
-    Any, Copy, Error, Form, members, mismatch,
+    Any, Copy, Error, Form, members,
     parameters::Parameters,
     parse,
     read::{Reader, Seen},
@@ -129,6 +129,25 @@ pub fn unpack_for<T>(
     parameters: Option<Parameters<'_>>,
     seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
 ) -> Result<T, Error> {
+    let mut value = None;
+    unpack_erased(arguments, parameters, &mut |from| match seed.clone().deserialize(from) {
+        Ok(_) if from.guess.is_probe() => Ok(()),
+        Ok(read) => {
+            value = Some(read);
+            Ok(())
+        }
+        Err(error) => Err(error),
+    })?;
+    let Some(value) = value else { unreachable!("an attempt has succeeded") };
+    Ok(value)
+}
+
+/// The part of [`unpack_for`] that is the same for all types. `attempt` reads, and keeps the value unless it is a probe.
+fn unpack_erased(
+    arguments: &[u8],
+    parameters: Option<Parameters<'_>>,
+    attempt: &mut dyn FnMut(Arguments<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
     let json = write(&Copy::new(&mut rmp_serde::Deserializer::from_read_ref(arguments)), Form::Stored)?;
     let mut members = members(&json)?;
     let exact: BTreeMap<String, String> = match members.first() {
@@ -142,15 +161,13 @@ pub fn unpack_for<T>(
         parameters.assign(sent)?;
     }
     let seen = Cell::new(Seen::default());
-    let read = |guess: Guess<'_>, compact| {
-        seed.clone().deserialize(Arguments { members: &members, guess, compact, seen: &seen })
-    };
     let mut reads = 0;
     let mut guessing = |compact| {
-        let (first, has_refused) = mismatch::watched(|| read(Guess::Text, compact));
-        let Some(doubts) = seen.get().doubts(has_refused) else { return first };
-        let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
-        resolve::read(&texts, first, doubts, &mut reads, |guess| read(guess, compact))
+        resolve::read(members.iter().map(|(_, json)| *json), &mut reads, &mut |guess, seen_so_far| {
+            let read = attempt(Arguments { members: &members, guess, compact, seen: &seen });
+            *seen_so_far = seen.get();
+            read
+        })
     };
     // Results have the compact form of a type, and callers send them back.
     guessing(false).or_else(|first| guessing(true).map_err(|_| first))
@@ -158,7 +175,8 @@ pub fn unpack_for<T>(
 
 /// What a type reads null as, if it takes it.
 pub fn null<'de, T: Deserialize<'de>>() -> Option<T> {
-    T::deserialize(Absent).ok()
+    let Ok(value) = T::deserialize(Absent) else { return None };
+    Some(value)
 }
 
 #[derive(Clone, std::marker::Copy)]
@@ -203,9 +221,18 @@ impl<'de> MapAccess<'de> for Fields<'de> {
         seed.deserialize((*next).into_deserializer()).map(Some)
     }
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
+        match seed.deserialize(self.argument()) {
+            Ok(value) => Ok(value),
+            Err(error) => Err(error.in_member(self.next)),
+        }
+    }
+}
+
+impl<'de> Fields<'de> {
+    #[inline]
+    fn argument(&self) -> Argument<'de> {
         let given = self.of.members.iter().find(|(name, _)| name == self.next).map(|(_, json)| *json);
-        let given = given.filter(|json| *json != "null");
-        seed.deserialize(Argument { given, of: self.of }).map_err(|e| e.in_member(self.next))
+        Argument { given: given.filter(|json| *json != "null"), of: self.of }
     }
 }
 
@@ -243,7 +270,10 @@ struct Absent;
 impl<'de> Deserializer<'de> for Absent {
     type Error = Error;
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_unit().map_err(|_: Error| Error::new("is missing or null"))
+        match visitor.visit_unit::<Error>() {
+            Ok(value) => Ok(value),
+            Err(_) => Err(Error::new("is missing or null")),
+        }
     }
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_newtype_struct(self)

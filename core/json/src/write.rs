@@ -1,6 +1,6 @@
 //! From a value to JSON. What JSON has no form for gets one that [`crate::read`] knows.
 
-use std::ops::Range;
+use std::{any::type_name, ops::Range};
 
 use base64::Engine as _;
 use serde::ser::{
@@ -10,29 +10,38 @@ use serde::ser::{
 
 use crate::{
     Error, Form, LEVELS, RAW, SOME,
+    collect::collect_in_loops,
     key::{KeyWriter, is_doubtful},
-    roomy,
     scan::{EXACT, is_plain, odd_number},
     shape::Shapes,
+    stack::{self, Part},
 };
 
-/// Writes one value behind another's bytes.
-pub(crate) struct Writer<'a> {
-    pub out: &'a mut Vec<u8>,
+/// Writes one value.
+pub(crate) struct Writer {
+    out: Vec<u8>,
     pub form: Form,
     /// So that a text is never taken for a number, nor a number for another, even by whoever reads anything:
     /// see [`crate::resolve::Guess`].
     pub marked: bool,
     /// No more bytes than this.
-    pub limit: usize,
+    limit: usize,
     /// What it wrote, where this is asked for.
     pub shapes: Option<Shapes>,
     level: usize,
 }
 
-impl<'a> Writer<'a> {
-    pub fn new(out: &'a mut Vec<u8>, form: Form) -> Self {
-        Self { out, form, marked: false, limit: usize::MAX, shapes: None, level: 0 }
+impl Writer {
+    #[inline]
+    pub fn new(form: Form, limit: usize) -> Self {
+        Self { out: Vec::with_capacity(128), form, marked: false, limit, shapes: None, level: 0 }
+    }
+
+    /// The JSON, if the value's `Serialize` has returned `Ok`.
+    #[inline]
+    pub fn finish(self, result: Result<(), Error>) -> Result<String, Error> {
+        result?;
+        String::from_utf8(self.out).map_err(|e| Error::new(e.to_string()))
     }
 
     #[inline]
@@ -51,7 +60,7 @@ impl<'a> Writer<'a> {
 
     /// Numbers and texts are written as serde_json writes them.
     pub fn scalar(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        serde_json::to_writer(&mut *self.out, value).map_err(Error::custom)?;
+        serde_json::to_writer(&mut self.out, value).map_err(Error::custom)?;
         self.put("")
     }
 
@@ -124,7 +133,31 @@ impl<'a> Writer<'a> {
 
     #[inline]
     fn value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        roomy(self.level, || value.serialize(&mut *self))
+        if stack::is_low_at(self.level) {
+            stack::write_on_new_stack(&value, self)
+        } else {
+            value.serialize(self)
+        }
+    }
+
+    /// Follows the value of a `Some`, which was written at `start`.
+    #[inline]
+    fn finish_some(&mut self, start: usize) -> Result<(), Error> {
+        if let Some(shapes) = &mut self.shapes {
+            shapes.some(start);
+        }
+        let wrap = |written: &[u8]| {
+            written == b"null" || written.strip_prefix(b"{").is_some_and(|w| w.starts_with(SOME.as_bytes()))
+        };
+        if self.form == Form::Stored && wrap(&self.out[start..]) {
+            let wrapper = format!("{{{SOME}:").into_bytes();
+            if let Some(shapes) = &mut self.shapes {
+                shapes.moved(start, wrapper.len());
+            }
+            self.out.splice(start..start, wrapper);
+            self.put("}")?;
+        }
+        Ok(())
     }
 
     fn variant(&mut self, name: &str) -> Result<(), Error> {
@@ -134,16 +167,18 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl<'w, 'a> Serializer for &'w mut Writer<'a> {
+impl<'w> Serializer for &'w mut Writer {
     type Ok = ();
     type Error = Error;
-    type SerializeSeq = Inside<'w, 'a>;
-    type SerializeTuple = Inside<'w, 'a>;
-    type SerializeTupleStruct = Inside<'w, 'a>;
-    type SerializeTupleVariant = Inside<'w, 'a>;
-    type SerializeMap = Inside<'w, 'a>;
-    type SerializeStruct = Inside<'w, 'a>;
-    type SerializeStructVariant = Inside<'w, 'a>;
+    type SerializeSeq = Inside<'w>;
+    type SerializeTuple = Inside<'w>;
+    type SerializeTupleStruct = Inside<'w>;
+    type SerializeTupleVariant = Inside<'w>;
+    type SerializeMap = Inside<'w>;
+    type SerializeStruct = Inside<'w>;
+    type SerializeStructVariant = Inside<'w>;
+
+    collect_in_loops!();
 
     fn serialize_bool(self, v: bool) -> Result<(), Error> {
         self.put(if v { "true" } else { "false" })
@@ -213,21 +248,7 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
     fn serialize_some<T: Serialize + ?Sized>(self, v: &T) -> Result<(), Error> {
         let start = self.out.len();
         v.serialize(&mut *self)?;
-        if let Some(shapes) = &mut self.shapes {
-            shapes.some(start);
-        }
-        let wrap = |written: &[u8]| {
-            written == b"null" || written.strip_prefix(b"{").is_some_and(|w| w.starts_with(SOME.as_bytes()))
-        };
-        if self.form == Form::Stored && wrap(&self.out[start..]) {
-            let wrapper = format!("{{{SOME}:").into_bytes();
-            if let Some(shapes) = &mut self.shapes {
-                shapes.moved(start, wrapper.len());
-            }
-            self.out.splice(start..start, wrapper);
-            self.put("}")?;
-        }
-        Ok(())
+        self.finish_some(start)
     }
     fn serialize_unit(self) -> Result<(), Error> {
         self.put("null")
@@ -249,19 +270,21 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
         v: &T,
     ) -> Result<(), Error> {
         self.variant(variant)?;
-        self.value(v).map_err(|e| e.in_member(variant))?;
+        if let Err(error) = self.value(v) {
+            return Err(error.in_member(variant));
+        }
         self.close("}")
     }
 
     #[inline]
-    fn serialize_seq(self, _: Option<usize>) -> Result<Inside<'w, 'a>, Error> {
+    fn serialize_seq(self, _: Option<usize>) -> Result<Inside<'w>, Error> {
         self.open("[")?;
         Ok(Inside { writer: self, next: 0, key: 0..0, end: "]" })
     }
-    fn serialize_tuple(self, _: usize) -> Result<Inside<'w, 'a>, Error> {
+    fn serialize_tuple(self, _: usize) -> Result<Inside<'w>, Error> {
         self.serialize_seq(None)
     }
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Inside<'w, 'a>, Error> {
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Inside<'w>, Error> {
         self.serialize_seq(None)
     }
     fn serialize_tuple_variant(
@@ -270,18 +293,18 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Inside<'w, 'a>, Error> {
+    ) -> Result<Inside<'w>, Error> {
         self.variant(variant)?;
         self.put("[")?;
         Ok(Inside { writer: self, next: 0, key: 0..0, end: "]}" })
     }
     #[inline]
-    fn serialize_map(self, _: Option<usize>) -> Result<Inside<'w, 'a>, Error> {
+    fn serialize_map(self, _: Option<usize>) -> Result<Inside<'w>, Error> {
         self.open("{")?;
         Ok(Inside { writer: self, next: 0, key: 0..0, end: "}" })
     }
     #[inline]
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Inside<'w, 'a>, Error> {
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Inside<'w>, Error> {
         if name == RAW {
             self.open("")?;
             return Ok(Inside { writer: self, next: 0, key: 0..0, end: "" });
@@ -294,7 +317,7 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Inside<'w, 'a>, Error> {
+    ) -> Result<Inside<'w>, Error> {
         self.variant(variant)?;
         self.put("{")?;
         Ok(Inside { writer: self, next: 0, key: 0..0, end: "}}" })
@@ -302,15 +325,15 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
 }
 
 /// A list or an object that is being written.
-pub(crate) struct Inside<'w, 'a> {
-    writer: &'w mut Writer<'a>,
+pub(crate) struct Inside<'w> {
+    writer: &'w mut Writer,
     next: usize,
     /// Where the output has the key of a map whose value comes next.
     key: Range<usize>,
     end: &'static str,
 }
 
-impl Inside<'_, '_> {
+impl Inside<'_> {
     #[inline]
     fn comma(&mut self) -> Result<(), Error> {
         self.next += 1;
@@ -318,13 +341,14 @@ impl Inside<'_, '_> {
     }
     fn item(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.comma()?;
-        self.writer.value(value).map_err(|e| e.in_item(self.next - 1))
+        let Err(error) = self.writer.value(value) else { return Ok(()) };
+        Err(error.in_item(self.next - 1))
     }
     /// Inlined with `serialize_field`, so that the compiler decides whether the name needs escapes.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn member(&mut self, name: &'static str, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         if name == RAW {
-            return self.raw(value);
+            return self.raw(&value);
         }
         if is_plain(name) && !self.writer.marked {
             self.plain_name(name)?;
@@ -332,11 +356,12 @@ impl Inside<'_, '_> {
             self.escaped_name(name)?;
         }
         self.field(name);
-        self.value(value).map_err(|e| e.in_member(name))
+        let Err(error) = self.value(value) else { return Ok(()) };
+        Err(error.in_member(name))
     }
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn plain_name(&mut self, name: &str) -> Result<(), Error> {
-        let out = &mut *self.writer.out;
+        let out = &mut self.writer.out;
         match self.next {
             0 => out.push(b'"'),
             _ => out.extend_from_slice(b",\""),
@@ -356,9 +381,9 @@ impl Inside<'_, '_> {
         error.in_member(String::from_utf8_lossy(&self.writer.out[self.key.clone()]).trim_matches('"'))
     }
     /// A text that is JSON itself.
-    fn raw(&mut self, json: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+    fn raw(&mut self, json: &dyn Part<Writer>) -> Result<(), Error> {
         let start = self.writer.out.len();
-        self.writer.value(json)?;
+        json.write(self.writer)?;
         let json: String = serde_json::from_slice(&self.writer.out[start..]).map_err(Error::custom)?;
         self.writer.out.truncate(start);
         self.writer.put(&json)
@@ -374,7 +399,7 @@ impl Inside<'_, '_> {
         let start = self.writer.out.len();
         self.writer.value(value)?;
         if let Some(shapes) = &mut self.writer.shapes {
-            shapes.value::<T>(&self.writer.out[start..]);
+            shapes.value(type_name::<T>(), &self.writer.out[start..]);
         }
         Ok(())
     }
@@ -386,7 +411,7 @@ impl Inside<'_, '_> {
 
 macro_rules! lists {
     ($($of:ident $function:ident)*) => {$(
-        impl $of for Inside<'_, '_> {
+        impl $of for Inside<'_> {
             type Ok = ();
             type Error = Error;
             fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
@@ -408,7 +433,7 @@ lists! {
 
 macro_rules! structs {
     ($($of:ident)*) => {$(
-        impl $of for Inside<'_, '_> {
+        impl $of for Inside<'_> {
             type Ok = ();
             type Error = Error;
             #[cfg_attr(not(debug_assertions), inline(always))]
@@ -432,7 +457,7 @@ macro_rules! structs {
 }
 structs! { SerializeStruct SerializeStructVariant }
 
-impl SerializeMap for Inside<'_, '_> {
+impl SerializeMap for Inside<'_> {
     type Ok = ();
     type Error = Error;
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
@@ -441,12 +466,13 @@ impl SerializeMap for Inside<'_, '_> {
         key.serialize(KeyWriter(self.writer))?;
         self.key = start..self.writer.out.len();
         if let Some(shapes) = &mut self.writer.shapes {
-            shapes.key::<T>(std::str::from_utf8(&self.writer.out[start..]).unwrap_or_default());
+            shapes.key(type_name::<T>(), std::str::from_utf8(&self.writer.out[start..]).unwrap_or_default());
         }
         self.writer.put(":")
     }
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.value(value).map_err(|e| self.in_entry(e))
+        let Err(error) = self.value(value) else { return Ok(()) };
+        Err(self.in_entry(error))
     }
     #[inline]
     fn end(self) -> Result<(), Error> {

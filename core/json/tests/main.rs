@@ -3,6 +3,7 @@
 mod belongs;
 mod builds;
 mod kept;
+mod named;
 mod saved;
 mod sent;
 mod text;

@@ -221,7 +221,10 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Stop> {
         let Some(item) = self.0.next() else { return Ok(None) };
-        Ok(Some(item.feed(seed)?))
+        match item.feed(seed) {
+            Ok(item) => Ok(Some(item)),
+            Err(stop) => Err(stop),
+        }
     }
 }
 
@@ -245,7 +248,10 @@ impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
     type Variant = &'a Input;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, &'a Input), Stop> {
-        Ok((seed.deserialize(self.0)?, self.1))
+        match seed.deserialize(self.0) {
+            Ok(name) => Ok((name, self.1)),
+            Err(stop) => Err(stop),
+        }
     }
 }
 

@@ -37,16 +37,20 @@ pub struct Tracer(fn(&Input) -> Stop);
 impl Tracer {
     /// For the type `T`.
     pub const fn of<T: DeserializeOwned>() -> Self {
-        Self(|input| match T::deserialize(input) {
-            Ok(_) => Stop::Accepted,
-            Err(stop) => stop,
-        })
+        Self(read::<T>)
     }
 
     /// Runs the type's `Deserialize` a few times for each of its parts. A panic there counts as a refusal.
     pub fn shape(self) -> Shape {
         let read = |input| catch_unwind(AssertUnwindSafe(|| self.0(&input))).unwrap_or(Stop::Refused);
         Trace::default().part(&read).0
+    }
+}
+
+fn read<T: DeserializeOwned>(input: &Input) -> Stop {
+    match T::deserialize(input) {
+        Ok(_) => Stop::Accepted,
+        Err(stop) => stop,
     }
 }
 

@@ -24,7 +24,7 @@ use millet_core::{
     retries::{LARGE_RESULT, UNSENT},
 };
 use millet_json::{
-    named::{self, skipped},
+    named::{self, Written, skipped},
     parameters::Parameters,
     travel,
 };
@@ -107,7 +107,7 @@ pub fn decode_message_result<T: prost::Message + Default>(
 /// # Errors
 /// `TooLarge` over [`limits::MESSAGE_BYTES`]; `BadArgument` if the type's `Serialize` fails.
 pub fn encode_named<T: Serialize>(value: &T, place: &str) -> Result<Bytes, ErrorKind> {
-    within_limit(named::write(value).map_err(|e| unencodable(place, &e))?.bytes, place)
+    Ok(within_limit(named::write(value), place)?.0)
 }
 
 /// As [`encode_named`], for a value that its receiver will `decode`.
@@ -119,17 +119,26 @@ pub fn encode_named_exactly<T: Serialize>(
     place: &str,
     decode: fn(Bytes) -> Result<T, ErrorKind>,
 ) -> Result<Bytes, ErrorKind> {
-    let written = named::write(value).map_err(|e| unencodable(place, &e))?;
-    let bytes = within_limit(written.bytes, place)?;
-    if written.is_ambiguous {
-        named::unchanged(value, decode(bytes.clone()).ok().as_ref()).map_err(|e| unencodable(place, &e))?;
+    let (bytes, is_ambiguous) = within_limit(named::write(value), place)?;
+    if is_ambiguous {
+        let decoded = decode(bytes.clone());
+        let read = if let Ok(read) = &decoded { Some(read) } else { None };
+        if let Err(why) = named::unchanged(value, read) {
+            return Err(unencodable(place, &why));
+        }
     }
     Ok(bytes)
 }
 
-fn within_limit(bytes: Vec<u8>, place: &str) -> Result<Bytes, ErrorKind> {
+/// The bytes of a value, and whether they are ambiguous.
+#[inline]
+fn within_limit(
+    written: Result<Written, millet_json::Error>,
+    place: &str,
+) -> Result<(Bytes, bool), ErrorKind> {
+    let Written { bytes, is_ambiguous } = written.map_err(|e| unencodable(place, &e))?;
     match bytes.len() {
-        ..=limits::MESSAGE_BYTES => Ok(bytes.into()),
+        ..=limits::MESSAGE_BYTES => Ok((bytes.into(), is_ambiguous)),
         more => Err(too_large("arguments", more, place)),
     }
 }
@@ -140,19 +149,42 @@ fn unencodable(place: &str, why: &millet_json::Error) -> ErrorKind {
 
 /// A result, or a method's own error.
 fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
-    let decode = |bytes: Bytes| read(&bytes).map_err(|why| ErrorKind::Unknown { why });
-    encode_named_exactly(value, place, decode).map_err(unsent)
+    encode_named_exactly(value, place, read_again).map_err(unsent)
 }
 
+fn read_again<T: Wire>(bytes: Bytes) -> Result<T, ErrorKind> {
+    match read(&bytes) {
+        Ok(value) => Ok(value),
+        Err(why) => Err(ErrorKind::Unknown { why }),
+    }
+}
+
+/// Reads a result, or a method's own error.
 fn read<T: Wire>(bytes: &[u8]) -> Result<T, String> {
-    let checked = || {
-        let value = skipped::read(bytes, PhantomData).map_err(|e| e.to_string())?;
-        if skipped::has_buffered() {
-            skipped::check_buffered(bytes, &value, &|other| skipped::read(other, PhantomData).ok());
+    let mut answer = Err(String::new());
+    on_enough_stack(bytes, &mut || {
+        answer = read_watched(bytes, PhantomData);
+        if let Ok(value) = &answer
+            && skipped::has_buffered()
+        {
+            skipped::check_buffered(bytes, value, &|other| read_watched(other, PhantomData).ok());
         }
-        Ok(value)
-    };
-    named::reading(bytes, checked).map_err(|e| e.to_string())?
+    })?;
+    answer
+}
+
+#[inline]
+fn read_watched<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S::Value, String> {
+    match skipped::read(bytes, seed) {
+        Ok(value) => Ok(value),
+        Err(why) => Err(why.to_string()),
+    }
+}
+
+/// Runs `decode`, which reads `bytes`. As a trait object, it leaves one copy of the code that grows the stack.
+#[inline]
+fn on_enough_stack(bytes: &[u8], decode: &mut dyn FnMut()) -> Result<(), String> {
+    named::reading(bytes, decode).map_err(|e| e.to_string())
 }
 
 /// A value from MessagePack with named fields.
@@ -161,9 +193,10 @@ fn read<T: Wire>(bytes: &[u8]) -> Result<T, String> {
 /// `BadArgument` with the path of the field. Arguments that a caller wrote as JSON are read by its rules, and
 /// none may be missing.
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
-    decoding(bytes, place, || match travel::is_packed(bytes) {
-        true => travel::unpack(bytes).map_err(|e| e.to_string()),
-        false => rmp_serde::from_slice(bytes).or_else(|_| read_with_path(bytes, PhantomData)),
+    decoding(bytes, place, || {
+        let read =
+            if travel::is_packed(bytes) { travel::unpack(bytes) } else { named::read(bytes, PhantomData) };
+        read.map_err(|e| e.to_string())
     })
 }
 
@@ -196,12 +229,14 @@ fn read_and_check<A: WritableArguments>(
     names: &'static [&'static str],
     aliases: &'static [(&'static str, &'static str)],
 ) -> Result<A, String> {
-    let arguments = read_arguments(bytes, names, aliases)?;
-    if !skipped::has_buffered() {
-        return Ok(arguments);
-    }
-    let arguments = WithNames(arguments, names);
-    let read = |other: &[u8]| Some(WithNames(read_arguments(other, names, aliases).ok()?, names));
+    let arguments = match read_arguments(bytes, names, aliases) {
+        Ok(arguments) if skipped::has_buffered() => WithNames(arguments, names),
+        read => return read,
+    };
+    let read = |other: &[u8]| match read_arguments(other, names, aliases) {
+        Ok(arguments) => Some(WithNames(arguments, names)),
+        Err(_) => None,
+    };
     skipped::check_buffered(bytes, &arguments, &read);
     Ok(arguments.0)
 }
@@ -214,8 +249,10 @@ fn read_arguments<A: Arguments>(
 ) -> Result<A, String> {
     let exact = Names { known: names, renamed: None };
     if travel::is_packed(bytes) {
-        return travel::unpack_for(bytes, Some(Parameters { names, aliases }), exact.reader())
-            .map_err(|e| e.to_string());
+        return match travel::unpack_for(bytes, Some(Parameters { names, aliases }), exact.reader()) {
+            Ok(arguments) => Ok(arguments),
+            Err(why) => Err(why.to_string()),
+        };
     }
     match skipped::read(bytes, exact.reader()) {
         Ok(arguments) => Ok(arguments),
@@ -226,27 +263,26 @@ fn read_arguments<A: Arguments>(
 /// Only calls with an unknown name, and bad ones, pay for matching names.
 #[cold]
 fn read_from_other_build<A: Arguments>(bytes: &[u8], parameters: Parameters<'static>) -> Result<A, String> {
-    let renamed = arguments::renamed(bytes, parameters).map_err(|e| e.to_string())?;
+    let renamed = arguments::renamed(bytes, parameters)?;
     let names = Names { known: parameters.names, renamed: Some(&renamed) };
-    skipped::read(bytes, names.reader()).or_else(|_| read_with_path(bytes, names.reader()))
+    read_watched(bytes, names.reader())
 }
 
-fn decoding<T>(
-    bytes: &[u8],
-    place: &str,
-    decode: impl FnOnce() -> Result<T, String>,
-) -> Result<T, ErrorKind> {
-    let decoded = named::reading(bytes, decode).unwrap_or_else(|e| Err(e.to_string()));
-    decoded.map_err(|why| ErrorKind::BadArgument { why: format!("{place}: {why}") })
+fn decoding<T>(bytes: &[u8], place: &str, decode: impl Fn() -> Result<T, String>) -> Result<T, ErrorKind> {
+    let mut decoded = Err(String::new());
+    match (on_enough_stack(bytes, &mut || decoded = decode()), decoded) {
+        (Ok(()), Ok(value)) => Ok(value),
+        (Err(why), _) | (_, Err(why)) => Err(ErrorKind::BadArgument { why: format!("{place}: {why}") }),
+    }
 }
 
-/// A slower second reading, whose error has the path of the field.
-fn read_with_path<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S::Value, String> {
-    let (mut de, mut track) =
-        (rmp_serde::Deserializer::from_read_ref(bytes), serde_path_to_error::Track::new());
-    let read = seed.deserialize(serde_path_to_error::Deserializer::new(&mut de, &mut track));
-    let path = track.path();
-    read.map_err(|e| if path.iter().len() > 0 { format!("field {path}: {e}") } else { e.to_string() })
+/// As [`read`], with the error that a caller gets.
+#[inline]
+fn decode_answer<T: Wire, E>(bytes: &[u8], place: &str) -> Result<T, CallError<E>> {
+    match read(bytes) {
+        Ok(value) => Ok(value),
+        Err(why) => Err(unreadable(place, &why)),
+    }
 }
 
 /// The outcome of a Rust-first method that may fail.
@@ -263,10 +299,11 @@ pub fn encode_named_result<T: Wire, E: Wire>(result: Result<T, E>, place: &str) 
 /// The method's, the platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_result<T: Wire, E: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<E>> {
     match outcome {
-        Ok(bytes) => read(&bytes).map_err(|e| unreadable(place, &e)),
-        Err(CallError::App(AppError::Encoded(bytes))) => {
-            Err(read(&bytes).map_or_else(|e| unreadable(place, &e), CallError::App))
-        }
+        Ok(bytes) => decode_answer(&bytes, place),
+        Err(CallError::App(AppError::Encoded(bytes))) => match read(&bytes) {
+            Ok(error) => Err(CallError::App(error)),
+            Err(why) => Err(unreadable(place, &why)),
+        },
         Err(CallError::App(AppError::Refusal(r))) => Err(unreadable(place, &r)),
         Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
     }
@@ -286,7 +323,7 @@ pub fn encode_named_value<T: Wire>(result: Result<T, Infallible>, place: &str) -
 /// The platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_value<T: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<Infallible>> {
     match outcome {
-        Ok(bytes) => read(&bytes).map_err(|e| unreadable(place, &e)),
+        Ok(bytes) => decode_answer(&bytes, place),
         Err(CallError::App(e)) => Err(unreadable(place, &e)),
         Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
     }

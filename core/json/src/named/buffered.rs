@@ -3,12 +3,10 @@
 //! serde does not report them. But the value then has another encoded length than its message, which is cheap to see.
 //! Only then are both compared. A member that the value lacks was skipped if nonsense in its place changes nothing.
 
-use std::{borrow::Cow, collections::BTreeMap, io};
+use std::{borrow::Cow, collections::BTreeMap};
 
-use serde::Serialize;
-
-use super::depth;
-use crate::{skips, travel};
+use super::{Written, depth};
+use crate::{Error, skips, travel};
 
 /// So many names are tried, each with one more reading of the message. Further ones count as skipped.
 const TRIED: usize = 4;
@@ -21,35 +19,13 @@ const NIL: &[u8] = b"\xc0";
 /// The values of each name, in the order of the message.
 type Suspects<'a> = BTreeMap<&'a str, Vec<&'a [u8]>>;
 
-#[inline]
-pub(super) fn check<T: Serialize>(sent: &[u8], value: &T, read: &dyn Fn(&[u8]) -> Option<T>) {
+/// `known` is the value of `sent`, written again. `rewrite` reads another message, and writes its value.
+pub(super) fn check(sent: &[u8], known: Result<Written, Error>, rewrite: &dyn Fn(&[u8]) -> Option<Written>) {
     let mark = if travel::is_packed(sent) { travel::MARK_BYTES } else { 0 };
-    if length(value) != Some(sent.len() - mark)
-        && let Ok(known) = rmp_serde::to_vec_named(value)
+    if let Ok(Written { bytes: known, .. }) = known
+        && known.len() != sent.len() - mark
     {
-        note_unknown(sent, &known, &|other| read(other).as_ref().and_then(length) == Some(known.len()));
-    }
-}
-
-fn length<T: Serialize>(value: &T) -> Option<usize> {
-    let mut to = rmp_serde::Serializer::new(Length(0)).with_struct_map();
-    value.serialize(&mut to).ok().map(|()| to.into_inner().0)
-}
-
-struct Length(usize);
-
-impl io::Write for Length {
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len();
-        Ok(bytes.len())
-    }
-    #[inline]
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.write(bytes).map(drop)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        note_unknown(sent, &known, &|other| rewrite(other).is_some_and(|it| it.bytes.len() == known.len()));
     }
 }
 

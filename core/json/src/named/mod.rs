@@ -1,15 +1,23 @@
-//! MessagePack with named fields, the encoding of Rust-first arguments and results, with two guards that rmp-serde
-//! lacks. Its recursion has no limit for enums, and its limit for lists is more than a stack holds: here the depth is
-//! measured first. And it writes `Some(None)` as `None`: such a value is read back before it is sent.
+//! MessagePack with named fields, the encoding of Rust-first arguments and results.
+//!
+//! The bytes are those of rmp-serde, with two guards that it lacks. Its recursion has no limit for enums, and its limit for
+//! lists is more than a stack holds: here the depth is measured first. And it writes `Some(None)` as `None`: such a value
+//! is read back before it is sent.
+//!
+//! A type is compiled once for each serializer and deserializer that it meets. So `writer` and `reader` each do all of
+//! their work in one pass, and the rare paths use them too.
 
 mod buffered;
 mod depth;
+mod input;
+mod reader;
 pub mod skipped;
-mod survey;
+mod writer;
 
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeSeed};
 
-use crate::{Error, digest::digest, room_for};
+use self::{reader::Reader, writer::Writer};
+use crate::{Error, digest::digest, stack};
 
 /// Lists, maps and variants that may lie in one another: rmp-serde's 1,024 lists or maps, each in a variant.
 pub const LEVELS: usize = 2048;
@@ -27,12 +35,18 @@ pub struct Written {
 /// # Errors
 /// More than [`LEVELS`] levels, or what the type's own `Serialize` says.
 pub fn write<T: Serialize + ?Sized>(value: &T) -> Result<Written, Error> {
-    let survey::Found { levels, is_ambiguous, .. } = survey::of(value)?;
-    // Room for a few arguments, so that it need not grow.
-    let mut bytes = Vec::with_capacity(56);
-    room_for(levels, || rmp_serde::encode::write_named(&mut bytes, value))
-        .map_err(|e| Error::new(e.to_string()))?;
-    Ok(Written { bytes, is_ambiguous })
+    let mut writer = Writer::new();
+    let result = value.serialize(&mut writer);
+    writer.finish(result)
+}
+
+/// Reads a value. Call it inside [`reading`].
+///
+/// # Errors
+/// With the path of the field that is wrong.
+#[inline]
+pub fn read<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S::Value, Error> {
+    seed.deserialize(&mut Reader::new(bytes, false))
 }
 
 /// Runs `read`, which decodes `bytes`, on a stack that is large enough for them.
@@ -40,7 +54,10 @@ pub fn write<T: Serialize + ?Sized>(value: &T) -> Result<Written, Error> {
 /// # Errors
 /// They have more than [`LEVELS`] levels; `read` is not run.
 pub fn reading<T>(bytes: &[u8], read: impl FnOnce() -> T) -> Result<T, Error> {
-    Ok(room_for(depth::of(bytes).ok_or_else(too_deep)?, read))
+    Ok(match stack::needed_for(depth::of(bytes).ok_or_else(too_deep)?) {
+        None => read(),
+        Some(bytes) => stack::on_new_stack(bytes, read),
+    })
 }
 
 /// Checks that an ambiguous value was read back as it was written.
@@ -48,7 +65,11 @@ pub fn reading<T>(bytes: &[u8], read: impl FnOnce() -> T) -> Result<T, Error> {
 /// # Errors
 /// It was not, and what to use instead.
 pub fn unchanged<T: Serialize>(written: &T, read: Option<&T>) -> Result<(), Error> {
-    match read.map(digest).transpose()? == Some(digest(written)?) {
+    let read = match read {
+        Some(read) => Some(digest(read)?),
+        None => None,
+    };
+    match read == Some(digest(written)?) {
         true => Ok(()),
         false => {
             Err(Error::new("Some(None), Some(()) or Some(null) would arrive as None; use an enum there"))

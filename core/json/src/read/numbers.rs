@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use serde::de::Visitor;
+use serde::de::{Expected, Visitor};
 
 use super::{Reader, out_of_range, wide_in};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 
 impl<'de> Reader<'de> {
     /// The number that is wanted here, also where it stands in a text.
-    pub(super) fn number<V: Visitor<'de>>(&mut self, visitor: &V) -> Result<Number<'de>, Error> {
+    pub(super) fn number(&mut self, expected: &dyn Expected) -> Result<Number<'de>, Error> {
         let start = self.cursor.at;
         match self.cursor.peek()? {
             b'-' | b'0'..=b'9' => self.cursor.number(),
@@ -20,10 +20,10 @@ impl<'de> Reader<'de> {
                 Cow::Borrowed(text) if number_in(text).is_some() => Ok(number_in(text).expect("seen")),
                 _ => {
                     self.cursor.at = start;
-                    Err(self.other(visitor))
+                    Err(self.other(expected))
                 }
             },
-            _ => Err(self.other(visitor)),
+            _ => Err(self.other(expected)),
         }
     }
 

@@ -18,7 +18,10 @@ const MATCHED_NAMES: usize = 1024;
 /// # Errors
 /// The type's own.
 pub fn argument<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
-    Ok(Option::deserialize(from)?.or_else(travel::null))
+    match Option::deserialize(from) {
+        Ok(None) => Ok(travel::null()),
+        read => read,
+    }
 }
 
 /// The arguments of a method as nested pairs: `(Option<Option<A>>, (Option<Option<B>>, ()))`. The outer `Option` says
@@ -64,13 +67,23 @@ impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Res
     #[inline]
     fn read_one<'de, M: MapAccess<'de>>(&mut self, index: usize, map: &mut M) -> Result<bool, M::Error> {
         match index {
-            0 => Ok(self.0.replace(map.next_value::<Sent<T>>()?.0).is_none()),
+            0 => match map.next_value_seed(Sent(PhantomData)) {
+                Ok(argument) => {
+                    let is_first = self.0.is_none();
+                    self.0 = Some(argument);
+                    Ok(is_first)
+                }
+                Err(error) => Err(error),
+            },
             _ => self.1.read_one(index - 1, map),
         }
     }
 
     fn read_all<'de, S: SeqAccess<'de>>(mut list: S) -> Result<Self, S::Error> {
-        Ok((list.next_element()?.map(|Sent(first)| first), Rest::read_all(list)?))
+        match list.next_element_seed(Sent(PhantomData)) {
+            Ok(first) => Ok((first, Rest::read_all(list)?)),
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -80,7 +93,11 @@ impl<T: Serialize + DeserializeOwned, Rest: WritableArguments> WritableArguments
     #[inline]
     fn write_all<M: SerializeMap>(&self, names: &[&str], mut map: M) -> Result<M::Ok, M::Error> {
         let [name, rest @ ..] = names else { return map.end() };
-        map.serialize_entry(name, &self.0)?;
+        map.serialize_key(name)?;
+        match &self.0 {
+            Some(Some(argument)) => map.serialize_value(argument)?,
+            Some(None) | None => map.serialize_value(&())?,
+        }
         self.1.write_all(rest, map)
     }
 }
@@ -94,11 +111,15 @@ impl<A: WritableArguments> Serialize for WithNames<A> {
     }
 }
 
-struct Sent<T>(Option<T>);
+/// Reads one [`argument`].
+struct Sent<T>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Sent<T> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        argument(from).map(Self)
+impl<'de, T: Deserialize<'de>> DeserializeSeed<'de> for Sent<T> {
+    type Value = Option<T>;
+
+    #[inline]
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<T>, D::Error> {
+        argument(from)
     }
 }
 
@@ -198,14 +219,11 @@ impl Visitor<'_> for IndexIn<'_> {
 }
 
 /// The parameters that a call has under another name, each with that name. Fails as [`Parameters::assign`] does.
-pub(super) fn renamed(
-    bytes: &[u8],
-    parameters: Parameters<'_>,
-) -> Result<Vec<(String, String)>, millet_json::Error> {
+pub(super) fn renamed(bytes: &[u8], parameters: Parameters<'_>) -> Result<Vec<(String, String)>, String> {
     // What is no map of names has no renamed argument, and its reader reports what else is wrong.
     let sent = rmp_serde::Deserializer::from_read_ref(bytes).deserialize_map(SentNames).unwrap_or_default();
     let mut sent = Vec::from_iter(sent.into_iter().map(|name| (name.clone(), name)));
-    parameters.assign(&mut sent)?;
+    parameters.assign(&mut sent).map_err(|e| e.to_string())?;
     sent.retain(|(known, sent)| known != sent);
     Ok(sent)
 }

@@ -118,6 +118,15 @@ impl Serializer for &mut Scale {
         self.add(HANDLE).map(|()| self)
     }
 
+    /// serde's own version adds several functions to each type of list.
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Weighed {
+        self.add(HANDLE)?;
+        for item in items {
+            item.serialize(&mut *self)?;
+        }
+        Ok(())
+    }
+
     fn serialize_str(self, text: &str) -> Weighed {
         self.add(HANDLE + text.len())
     }
