@@ -19,7 +19,7 @@ use serde::de::{
 
 pub(crate) use self::{
     seen::Seen,
-    whole::{read_sent, read_stored},
+    whole::{read_guessing, read_sent, read_stored},
 };
 use crate::{
     Error, Form, LEVELS, RAW, SOME,

@@ -20,7 +20,6 @@ use self::{
 use crate::{
     Error,
     mismatch::{self, Mismatch, Scalar},
-    read::Seen,
 };
 
 /// A sender can cause reads of so many bytes in all, but no fewer and no more reads than the next two say.
@@ -88,21 +87,10 @@ impl Guess<'_> {
     }
 }
 
-/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. The first guess is [`Guess::Text`].
+/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the result of [`Guess::Text`].
 /// `reads` counts the attempts, so that several searches in the same texts share one budget.
-pub(crate) fn read<'a>(
-    texts: impl Iterator<Item = &'a str>,
-    reads: &mut usize,
-    attempt: &mut dyn FnMut(Guess<'_>, &mut Seen) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let mut seen = Seen::default();
-    let (first, has_refused) = mismatch::watched(|| attempt(Guess::Text, &mut seen));
-    let Some(doubts) = seen.doubts(has_refused) else { return first };
-    decide(&Vec::from_iter(texts), first, doubts, reads, &mut |guess| attempt(guess, &mut seen))
-}
-
 #[cold]
-fn decide(
+pub(crate) fn decide(
     texts: &[&str],
     first: Result<(), Error>,
     doubts: Doubts,

@@ -20,8 +20,8 @@ use crate::{
     Any, Copy, Error, Form, members,
     parameters::Parameters,
     parse,
-    read::{Reader, Seen},
-    resolve::{self, Guess},
+    read::{Reader, Seen, read_guessing},
+    resolve::Guess,
     skips, write,
 };
 
@@ -163,7 +163,7 @@ fn unpack_erased(
     let seen = Cell::new(Seen::default());
     let mut reads = 0;
     let mut guessing = |compact| {
-        resolve::read(members.iter().map(|(_, json)| *json), &mut reads, &mut |guess, seen_so_far| {
+        read_guessing(members.iter().map(|(_, json)| *json), &mut reads, &mut |guess, seen_so_far| {
             let read = attempt(Arguments { members: &members, guess, compact, seen: &seen });
             *seen_so_far = seen.get();
             read

@@ -27,7 +27,7 @@ pub(super) fn of(mut bytes: &[u8]) -> Option<usize> {
 }
 
 /// Passes over a scalar, or the head of a list or map; how many values lie in it.
-#[inline]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(super) fn next(bytes: &mut &[u8]) -> Option<u64> {
     let marker = *bytes.split_off_first()?;
     let mut number =

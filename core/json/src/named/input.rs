@@ -1,7 +1,7 @@
-//! Splits MessagePack into scalars and the heads of lists and maps. It knows no types, so it is compiled once. The markers
+//! Splits MessagePack into scalars and the heads of lists and maps, and offers scalars to visitors. The markers
 //! are those of the specification's table "Formats".
 
-use serde::de::{Error as _, Expected, Unexpected};
+use serde::de::{Error as _, Expected, Unexpected, Visitor};
 
 use crate::Error;
 
@@ -78,6 +78,43 @@ impl Head<'_> {
     }
 }
 
+/// Offers a scalar, and a number in the width that it was written with.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(super) fn visit_narrow<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
+    match head {
+        Head::Bool(value) => visitor.visit_bool(value),
+        Head::U8(n) => visitor.visit_u8(n),
+        Head::U16(n) => visitor.visit_u16(n),
+        Head::U32(n) => visitor.visit_u32(n),
+        Head::U64(n) => visitor.visit_u64(n),
+        Head::I8(n) => visitor.visit_i8(n),
+        Head::I16(n) => visitor.visit_i16(n),
+        Head::I32(n) => visitor.visit_i32(n),
+        Head::I64(n) => visitor.visit_i64(n),
+        Head::F32(n) => visitor.visit_f32(n),
+        Head::F64(n) => visitor.visit_f64(n),
+        _ => visit_scalar(head, visitor),
+    }
+}
+
+/// Offers a scalar, and a number in 64 bits.
+pub(super) fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
+    match head.widened() {
+        Head::Nil => visitor.visit_unit(),
+        Head::Bool(value) => visitor.visit_bool(value),
+        Head::U64(n) => visitor.visit_u64(n),
+        Head::I64(n) => visitor.visit_i64(n),
+        Head::F64(n) => visitor.visit_f64(n),
+        Head::Text(text) => visitor.visit_borrowed_str(text),
+        Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+        Head::BadText(bytes) => match visitor.visit_borrowed_bytes::<Error>(bytes) {
+            Ok(value) => Ok(value),
+            Err(_) => Err(Error::new("a text is no valid UTF-8")),
+        },
+        other => Err(other.unexpected(&visitor)),
+    }
+}
+
 /// The bytes that are not read yet.
 #[derive(Clone, Copy)]
 pub(super) struct Input<'de>(pub &'de [u8]);
@@ -91,33 +128,67 @@ impl<'de> Input<'de> {
         true
     }
 
-    pub fn head(&mut self) -> Result<Head<'de>, Error> {
-        let [marker] = self.take()?;
-        Ok(match marker {
+    /// The next value, if it is a valid text of up to 31 bytes. Nearly every name is one.
+    pub fn short_text(&mut self) -> Option<&'de str> {
+        let [marker @ 0xa0..=0xbf, rest @ ..] = self.0 else { return None };
+        let (text, rest) = rest.split_at_checked((marker & 0x1f).into())?;
+        let text = str::from_utf8(text).ok()?;
+        self.0 = rest;
+        Some(text)
+    }
+
+    /// The next head, if it is that of a list or map of up to 15 entries.
+    #[inline]
+    pub fn short_container(&mut self) -> Option<Head<'de>> {
+        let [marker @ 0x80..=0x9f, rest @ ..] = self.0 else { return None };
+        self.0 = rest;
+        let count = (marker & 0x0f).into();
+        Some(if *marker < EMPTY_LIST { Head::Map(count) } else { Head::List(count) })
+    }
+
+    /// The next value, if it is nil, a boolean or a number. Inlined, so that its caller does not match twice.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub fn number(&mut self) -> Option<Head<'de>> {
+        let mut after = *self;
+        let [marker] = after.take()?;
+        let head = match marker {
             0x00..=0x7f => Head::U8(marker),
-            0x80..=0x8f => Head::Map((marker & 0x0f).into()),
-            0x90..=0x9f => Head::List((marker & 0x0f).into()),
-            0xa0..=0xbf => text(self.data((marker & 0x1f).into())?),
             0xc0 => Head::Nil,
-            0xc1 => return Err(Error::new("the byte 0xc1 starts no value of MessagePack")),
             0xc2 | 0xc3 => Head::Bool(marker == 0xc3),
+            0xca => Head::F32(f32::from_be_bytes(after.take()?)),
+            0xcb => Head::F64(f64::from_be_bytes(after.take()?)),
+            0xcc => Head::U8(u8::from_be_bytes(after.take()?)),
+            0xcd => Head::U16(u16::from_be_bytes(after.take()?)),
+            0xce => Head::U32(u32::from_be_bytes(after.take()?)),
+            0xcf => Head::U64(u64::from_be_bytes(after.take()?)),
+            0xd0 => Head::I8(i8::from_be_bytes(after.take()?)),
+            0xd1 => Head::I16(i16::from_be_bytes(after.take()?)),
+            0xd2 => Head::I32(i32::from_be_bytes(after.take()?)),
+            0xd3 => Head::I64(i64::from_be_bytes(after.take()?)),
+            0xe0..=0xff => Head::I8(marker.cast_signed()),
+            _ => return None,
+        };
+        *self = after;
+        Some(head)
+    }
+
+    /// The next head of any kind.
+    pub fn head(&mut self) -> Result<Head<'de>, Error> {
+        if let Some(head) = self.number().or_else(|| self.short_container()) {
+            return Ok(head);
+        }
+        let [marker] = self.need()?;
+        Ok(match marker {
+            0xa0..=0xbf => text(self.data((marker & 0x1f).into())?),
+            0xc1 => return Err(Error::new("the byte 0xc1 starts no value of MessagePack")),
             0xc4..=0xc6 => Head::Bytes(self.length(marker - 0xc4).and_then(|length| self.data(length))?),
             0xc7..=0xc9 => self.length(marker - 0xc7).and_then(|length| self.extension(length))?,
-            0xca => Head::F32(f32::from_be_bytes(self.take()?)),
-            0xcb => Head::F64(f64::from_be_bytes(self.take()?)),
-            0xcc => Head::U8(u8::from_be_bytes(self.take()?)),
-            0xcd => Head::U16(u16::from_be_bytes(self.take()?)),
-            0xce => Head::U32(u32::from_be_bytes(self.take()?)),
-            0xcf => Head::U64(u64::from_be_bytes(self.take()?)),
-            0xd0 => Head::I8(i8::from_be_bytes(self.take()?)),
-            0xd1 => Head::I16(i16::from_be_bytes(self.take()?)),
-            0xd2 => Head::I32(i32::from_be_bytes(self.take()?)),
-            0xd3 => Head::I64(i64::from_be_bytes(self.take()?)),
             0xd4..=0xd8 => self.extension(1 << (marker - 0xd4))?,
             0xd9..=0xdb => text(self.length(marker - 0xd9).and_then(|length| self.data(length))?),
             0xdc | 0xdd => Head::List(self.length(marker - 0xdb)?),
             0xde | 0xdf => Head::Map(self.length(marker - 0xdd)?),
-            0xe0..=0xff => Head::I8(marker.cast_signed()),
+            // What is left is a number without all of its bytes.
+            _ => return Err(self.cut_short()),
         })
     }
 
@@ -129,11 +200,16 @@ impl<'de> Input<'de> {
         head.map_or_else(|error| error, |head| head.unexpected(expected))
     }
 
-    #[inline]
-    pub fn take<const N: usize>(&mut self) -> Result<[u8; N], Error> {
-        let Some((taken, rest)) = self.0.split_first_chunk() else { return Err(self.cut_short()) };
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
+        let (taken, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
-        Ok(*taken)
+        Some(*taken)
+    }
+
+    #[inline]
+    pub fn need<const N: usize>(&mut self) -> Result<[u8; N], Error> {
+        self.take().ok_or_else(|| self.cut_short())
     }
 
     #[inline]
@@ -144,14 +220,14 @@ impl<'de> Input<'de> {
     /// A length of 2 to the power of `width` bytes.
     fn length(&mut self, width: u8) -> Result<u32, Error> {
         match width {
-            0 => self.take().map(|[length]| length.into()),
-            1 => self.take().map(|length| u16::from_be_bytes(length).into()),
-            _ => self.take().map(u32::from_be_bytes),
+            0 => self.need().map(|[length]| length.into()),
+            1 => self.need().map(|length| u16::from_be_bytes(length).into()),
+            _ => self.need().map(u32::from_be_bytes),
         }
     }
 
     fn extension(&mut self, length: u32) -> Result<Head<'de>, Error> {
-        Ok(Head::Extension(i8::from_be_bytes(self.take()?), self.data(length)?))
+        Ok(Head::Extension(i8::from_be_bytes(self.need()?), self.data(length)?))
     }
 
     #[cold]

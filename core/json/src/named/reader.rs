@@ -11,7 +11,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::input::{EMPTY_LIST, Head, Input, NIL, ONE_MEMBER, Parts};
+use super::input::{EMPTY_LIST, Head, Input, NIL, ONE_MEMBER, Parts, visit_narrow, visit_scalar};
 use crate::{Error, skips};
 
 /// Lists and maps that may lie in one another, as in rmp-serde.
@@ -35,7 +35,6 @@ impl<'de> Reader<'de> {
         Self { input: Input(bytes), parts: None, level: 0, is_watched, field: "" }
     }
 
-    #[inline]
     fn head(&mut self) -> Result<Head<'de>, Error> {
         match &mut self.parts {
             None => self.input.head(),
@@ -43,13 +42,18 @@ impl<'de> Reader<'de> {
         }
     }
 
-    /// The next value, if it is nil, a boolean or a number.
-    #[inline]
-    fn number(&mut self, expected: &dyn Expected) -> Result<Head<'de>, Error> {
+    /// Follows where [`Input::number`] has found none.
+    fn other_number(&mut self, expected: &dyn Expected) -> Result<Head<'de>, Error> {
         match self.input.0 {
-            [] | [0x00..=0x7f | 0xc0..=0xc3 | 0xca..=0xd3 | 0xe0..=0xff, ..] => self.head(),
+            [] | [0xca..=0xd3, ..] => self.head(),
             _ => Err(self.input.refuse(expected)),
         }
+    }
+
+    /// As `head`, where a list or map is likely.
+    #[inline]
+    fn container_head(&mut self) -> Result<Head<'de>, Error> {
+        self.input.short_container().map_or_else(|| self.head(), Ok)
     }
 
     /// An integer of 128 bits, which is written as 16 bytes.
@@ -61,14 +65,14 @@ impl<'de> Reader<'de> {
                 return Err(Error::new("expected the 16 bytes of a 128-bit integer"));
             }
             _ => {
-                return match self.number(expected)?.widened() {
+                return match self.input.number().map_or_else(|| self.other_number(expected), Ok)?.widened() {
                     Head::U64(n) => Ok(n.into()),
                     Head::I64(n) => Ok(n.into()),
                     other => Err(other.unexpected(expected)),
                 };
             }
         }
-        self.input.take().map(i128::from_be_bytes)
+        self.input.need().map(i128::from_be_bytes)
     }
 
     /// Refuses one of [`Parts`] as an option, a newtype or an enum.
@@ -120,11 +124,22 @@ impl<'de> Reader<'de> {
         Ok(true)
     }
 
+    /// Offers nil, a boolean or a number as it was written.
+    #[inline]
+    fn number<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        match self.input.number() {
+            Some(head) => visit_narrow(head, visitor),
+            None => visit_narrow(self.other_number(&visitor)?, visitor),
+        }
+    }
+
     /// Offers a value of any kind as it was written.
     #[inline]
     fn any<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        if let Some(text) = self.input.short_text() {
+            return visitor.visit_borrowed_str(text);
+        }
         match self.head()? {
-            Head::Text(text) => visitor.visit_borrowed_str(text),
             Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
             Head::Extension(tag, data) => visitor
                 .visit_newtype_struct(&mut Self { is_watched: false, ..self.of(Parts::Pair(tag, data)) }),
@@ -162,39 +177,6 @@ impl<'de> Reader<'de> {
     }
 }
 
-/// Offers a scalar, and a number in the width that it was written with.
-#[inline]
-fn visit_narrow<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
-    match head {
-        Head::U8(n) => visitor.visit_u8(n),
-        Head::U16(n) => visitor.visit_u16(n),
-        Head::U32(n) => visitor.visit_u32(n),
-        Head::I8(n) => visitor.visit_i8(n),
-        Head::I16(n) => visitor.visit_i16(n),
-        Head::I32(n) => visitor.visit_i32(n),
-        Head::F32(n) => visitor.visit_f32(n),
-        _ => visit_scalar(head, visitor),
-    }
-}
-
-/// Offers a scalar, and a number in 64 bits.
-fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
-    match head.widened() {
-        Head::Nil => visitor.visit_unit(),
-        Head::Bool(value) => visitor.visit_bool(value),
-        Head::U64(n) => visitor.visit_u64(n),
-        Head::I64(n) => visitor.visit_i64(n),
-        Head::F64(n) => visitor.visit_f64(n),
-        Head::Text(text) => visitor.visit_borrowed_str(text),
-        Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-        Head::BadText(bytes) => match visitor.visit_borrowed_bytes::<Error>(bytes) {
-            Ok(value) => Ok(value),
-            Err(_) => Err(Error::new("a text is no valid UTF-8")),
-        },
-        other => Err(other.unexpected(&visitor)),
-    }
-}
-
 #[cold]
 fn too_deep() -> Error {
     Error::new(format!("lists and structs lie more than {LEVELS} deep in one another"))
@@ -204,7 +186,7 @@ macro_rules! numbers {
     ($($function:ident)*) => {$(
         #[inline]
         fn $function<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            visit_narrow(self.number(&visitor)?, visitor)
+            self.number(visitor)
         }
     )*};
 }
@@ -222,7 +204,7 @@ macro_rules! containers {
     ($($function:ident($($of:ty),*))*) => {$(
         #[inline]
         fn $function<V: Visitor<'de>>(self, $(_: $of,)* visitor: V) -> Result<V::Value, Error> {
-            let head = self.head()?;
+            let head = self.container_head()?;
             self.container(head, visitor)
         }
     )*};
@@ -264,17 +246,18 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
     #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.head()? {
-            Head::Text(name) => {
-                self.field = name;
-                visitor.visit_borrowed_str(name)
-            }
-            other => visit_scalar(other, visitor),
-        }
+        self.field = match self.input.short_text() {
+            Some(name) => name,
+            None => match self.head()? {
+                Head::Text(name) => name,
+                other => return visit_scalar(other, visitor),
+            },
+        };
+        visitor.visit_borrowed_str(self.field)
     }
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.head()? {
+        match self.container_head()? {
             Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
             head => self.container(head, visitor),
         }
@@ -454,7 +437,7 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     #[inline]
     fn struct_variant<V: Visitor<'de>>(self, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         self.check_has_value()?;
-        let head = self.reader.head()?;
+        let head = self.reader.container_head()?;
         match self.reader.container(head, visitor) {
             Ok(value) => Ok(value),
             Err(error) => Err(in_member(error, self.name)),

@@ -76,6 +76,8 @@ impl Writer {
         }
     }
 
+    /// Inlined with `serialize_field`, so that the name of a field is copied as a constant.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn text(&mut self, text: &str) {
         match text.len() {
             short @ ..32 => self.out.push(0xa0 | short as u8),
@@ -176,6 +178,7 @@ impl<'a> Serializer for &'a mut Writer {
         serialize_i16(i16) => serialize_i64;
         serialize_i32(i32) => serialize_i64;
     }
+    #[inline]
     fn serialize_u64(self, n: u64) -> Result<(), Error> {
         match n {
             ..0x80 => self.out.push(n as u8),
@@ -219,7 +222,6 @@ impl<'a> Serializer for &'a mut Writer {
     fn serialize_char(self, letter: char) -> Result<(), Error> {
         self.serialize_str(letter.encode_utf8(&mut [0; 4]))
     }
-    #[inline]
     fn serialize_str(self, text: &str) -> Result<(), Error> {
         self.text(text);
         Ok(())
@@ -345,7 +347,7 @@ macro_rules! parts {
         impl $of for Inside<'_> {
             type Ok = ();
             type Error = Error;
-            $(#[inline]
+            $(#[cfg_attr(not(debug_assertions), inline(always))]
             fn $function<T: Serialize + ?Sized>(&mut self, $($name: &str,)? value: &T) -> Result<(), Error> {
                 $(self.writer.text($name);)?
                 self.add(value)

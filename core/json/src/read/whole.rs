@@ -4,15 +4,15 @@ use serde::Deserialize;
 
 use super::{Reader, Seen};
 use crate::{
-    Error, Form,
+    Error, Form, mismatch,
     resolve::{self, Guess},
 };
 
 /// A value from JSON that somebody has sent.
 pub(crate) fn read_sent<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, Error> {
     let mut value = None;
-    resolve::read(std::iter::once(text), &mut 0, &mut |guess, seen| {
-        match read_once(Reader::new(text, Form::Sent, guess, &[]), seen) {
+    read_guessing(std::iter::once(text), &mut 0, &mut |guess, seen| {
+        match read_once(text, Form::Sent, guess, &[], seen) {
             Ok(_) if guess.is_probe() => {}
             Ok(read) => value = Some(read),
             Err(error) => return Err(error),
@@ -23,25 +23,42 @@ pub(crate) fn read_sent<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, E
     Ok(value)
 }
 
+/// Calls `attempt`, which reads sent `texts`, and again where [`resolve::decide`] has another guess.
+pub(crate) fn read_guessing<'a>(
+    texts: impl Iterator<Item = &'a str>,
+    reads: &mut usize,
+    attempt: &mut dyn FnMut(Guess<'_>, &mut Seen) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut seen = Seen::default();
+    let (first, has_refused) = mismatch::watched(|| attempt(Guess::Text, &mut seen));
+    let Some(doubts) = seen.doubts(has_refused) else { return first };
+    resolve::decide(&Vec::from_iter(texts), first, doubts, reads, &mut |guess| attempt(guess, &mut seen))
+}
+
 /// A value from stored JSON. Fails if a member at one of the places `unwanted` is read.
 pub(crate) fn read_stored<T: for<'de> Deserialize<'de>>(
     text: &str,
     unwanted: &[usize],
     seen: &mut Seen,
 ) -> Result<T, Error> {
-    match read_once(Reader::new(text, Form::Stored, Guess::Text, unwanted), seen) {
-        Err(first) if seen.doubtful => {
-            match read_once(Reader::new(text, Form::Stored, Guess::Number, unwanted), seen) {
-                Ok(value) => Ok(value),
-                Err(_) => Err(first),
-            }
-        }
+    match read_once(text, Form::Stored, Guess::Text, unwanted, seen) {
+        Err(first) if seen.doubtful => match read_once(text, Form::Stored, Guess::Number, unwanted, seen) {
+            Ok(value) => Ok(value),
+            Err(_) => Err(first),
+        },
         read => read,
     }
 }
 
 #[inline]
-fn read_once<T: for<'de> Deserialize<'de>>(mut reader: Reader<'_>, seen: &mut Seen) -> Result<T, Error> {
+fn read_once<T: for<'de> Deserialize<'de>>(
+    text: &str,
+    form: Form,
+    guess: Guess<'_>,
+    unwanted: &[usize],
+    seen: &mut Seen,
+) -> Result<T, Error> {
+    let mut reader = Reader::new(text, form, guess, unwanted);
     reader.seen.notes_variants = seen.notes_variants;
     let value = match T::deserialize(&mut reader) {
         Ok(_) if let Err(error) = reader.cursor.end() => Err(error),
