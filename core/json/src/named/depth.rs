@@ -2,9 +2,22 @@
 //! "Formats".
 
 use super::LEVELS;
+use crate::stack::LOOK_EVERY;
+
+/// In a longer message, the bytes that look like a list or map are nearly always too many.
+const COUNTED_BYTES: usize = 96;
+
+/// As [`of`], but it may return more levels as long as they need no new stack. That is faster for a short message.
+pub(super) fn at_most(bytes: &[u8]) -> Option<usize> {
+    let may_open = |byte: &u8| u8::from(matches!(byte, 0x80..=0x9f | 0xdc..=0xdf));
+    if bytes.len() <= COUNTED_BYTES && usize::from(bytes.iter().map(may_open).sum::<u8>()) <= LOOK_EVERY {
+        return Some(LOOK_EVERY);
+    }
+    of(bytes)
+}
 
 /// The levels of the first value, as far as the bytes go. `None`: more than [`LEVELS`].
-pub(super) fn of(mut bytes: &[u8]) -> Option<usize> {
+fn of(mut bytes: &[u8]) -> Option<usize> {
     // Values still to come at this level, and at those around it. Most messages are flat and allocate nothing.
     let (mut left, mut around) = (next(&mut bytes).unwrap_or(0), Vec::new());
     let mut deepest = usize::from(left > 0);
@@ -66,6 +79,15 @@ mod tests {
                     let inside = next(&mut ours).expect("whole");
                     assert_eq!(ours.len() as u64 - inside, theirs.len() as u64, "{marker:#x}");
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn a_short_message_has_no_more_levels_than_its_estimate() {
+        for head in [&[0x91][..], &[0x81, 0], &[0xdc, 0, 1], &[0xdf, 0, 0, 0, 1, 0]] {
+            for levels in 0..40 {
+                assert!(at_most(&head.repeat(levels)) >= Some(levels), "{levels} of {head:x?}");
             }
         }
     }

@@ -129,6 +129,7 @@ impl<'de> Input<'de> {
     }
 
     /// The next value, if it is a valid text of up to 31 bytes. Nearly every name is one.
+    #[inline]
     pub fn short_text(&mut self) -> Option<&'de str> {
         let [marker @ 0xa0..=0xbf, rest @ ..] = self.0 else { return None };
         let (text, rest) = rest.split_at_checked((marker & 0x1f).into())?;

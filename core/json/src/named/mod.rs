@@ -54,7 +54,7 @@ pub fn read<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S
 /// # Errors
 /// They have more than [`LEVELS`] levels; `read` is not run.
 pub fn reading<T>(bytes: &[u8], read: impl FnOnce() -> T) -> Result<T, Error> {
-    Ok(match stack::needed_for(depth::of(bytes).ok_or_else(too_deep)?) {
+    Ok(match stack::needed_for(depth::at_most(bytes).ok_or_else(too_deep)?) {
         None => read(),
         Some(bytes) => stack::on_new_stack(bytes, read),
     })

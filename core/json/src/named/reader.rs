@@ -139,7 +139,10 @@ impl<'de> Reader<'de> {
         if let Some(text) = self.input.short_text() {
             return visitor.visit_borrowed_str(text);
         }
-        match self.head()? {
+        if let Some(number) = self.input.number() {
+            return visit_narrow(number, visitor);
+        }
+        match self.container_head()? {
             Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
             Head::Extension(tag, data) => visitor
                 .visit_newtype_struct(&mut Self { is_watched: false, ..self.of(Parts::Pair(tag, data)) }),
