@@ -104,8 +104,9 @@ impl<'de, const ASKED: char> Deserialize<'de> for Offered<ASKED> {
 
 /// A head with this length, in one of the widths that hold it. `markers` are those for 0, 1, 2 and 4 bytes of length.
 fn head(markers: [Option<u8>; 4], length: usize, width: usize) -> Vec<u8> {
-    let (width, marker) = (width..4).find_map(|width| Some((width, markers[width]?))).unwrap();
-    let length = u32::try_from(length).unwrap().to_be_bytes();
+    let (width, marker) =
+        (width..4).find_map(|width| Some((width, markers[width]?))).expect("the widest holds all");
+    let length = u32::try_from(length).expect("short").to_be_bytes();
     match width {
         0 => vec![marker | length[3]],
         _ => [&[marker], &length[4 - (1 << (width - 1))..]].concat(),
@@ -160,7 +161,7 @@ fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 
 #[track_caller]
 fn writes_the_same<T: Serialize>(value: &T) {
-    assert_eq!(named::write(value).unwrap().bytes, rmp_serde::to_vec_named(value).unwrap());
+    assert_eq!(named::write(value).expect("written").bytes, rmp_serde::to_vec_named(value).expect("written"));
 }
 
 #[track_caller]

@@ -121,9 +121,11 @@ pub fn encode_named_exactly<T: Serialize>(
 ) -> Result<Bytes, ErrorKind> {
     let (bytes, is_ambiguous) = within_limit(named::write(value), place)?;
     if is_ambiguous {
-        let decoded = decode(bytes.clone());
-        let read = if let Ok(read) = &decoded { Some(read) } else { None };
-        if let Err(why) = named::unchanged(value, read) {
+        let checked = match &decode(bytes.clone()) {
+            Ok(read) => named::unchanged(value, Some(read)),
+            Err(_) => named::unchanged(value, None),
+        };
+        if let Err(why) = checked {
             return Err(unencodable(place, &why));
         }
     }
