@@ -65,6 +65,12 @@ impl Guess<'_> {
         self == Self::Number || self.has_chosen(text)
     }
 
+    /// Whether the value of this read is to be thrown away.
+    #[inline]
+    pub fn is_probe(self) -> bool {
+        matches!(self, Self::Spoiled(..) | Self::Listed(Lists { is_probe: true, .. }))
+    }
+
     #[inline]
     pub fn has_chosen(self, text: &str) -> bool {
         match self {
@@ -84,27 +90,7 @@ impl Guess<'_> {
 /// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the result of [`Guess::Text`].
 /// `reads` counts the attempts, so that several searches in the same texts share one budget.
 #[cold]
-pub(crate) fn read<T>(
-    texts: &[&str],
-    first: Result<T, Error>,
-    doubts: Doubts,
-    reads: &mut usize,
-    mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
-) -> Result<T, Error> {
-    let mut value = None;
-    let first = first.map(|read| value = Some(read));
-    decide(texts, first, doubts, reads, &mut |guess| {
-        let read = attempt(guess)?;
-        if !matches!(guess, Guess::Spoiled(..) | Guess::Listed(Lists { is_probe: true, .. })) {
-            value = Some(read);
-        }
-        Ok(())
-    })?;
-    Ok(value.expect("an attempt has succeeded"))
-}
-
-/// Not generic, so that it is compiled once.
-fn decide(
+pub(crate) fn decide(
     texts: &[&str],
     first: Result<(), Error>,
     doubts: Doubts,
