@@ -67,6 +67,7 @@ impl Drop for Charge {
 pub(crate) struct Weight(u16);
 
 impl Weight {
+    pub(crate) const NONE: Self = Self(0);
     const STEP: usize = 64;
 
     #[inline]

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::{
     Detached, EndReason, GrainRef, Hosted, Many, Routed, RuntimeStats, To, TypeFigures,
     activation::{cold::EndGuard, host::Host},
-    calling::{any_ref::AnyRef, binding::Binding, erased::ServiceTable, routed, wait::late},
+    calling::{any_ref::AnyRef, binding::Binding, routed, service::ServiceTable, wait::late},
     deps::{Bindings, Deps},
     stripe::{STRIPES, stripe},
     tasks::RunGroup,
@@ -79,7 +79,7 @@ impl Runtime {
             .await
     }
 
-    #[inline]
+    #[inline(always)]
     fn reference(&self, service: &'static ServiceTable, key: Result<Key, ErrorKind>) -> AnyRef {
         AnyRef::new(self.binding(service), key, None)
     }

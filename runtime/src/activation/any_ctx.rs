@@ -57,7 +57,7 @@ impl AnyCtx {
     }
 
     /// Reuses this context for the activation's next exclusive turn.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn next(&mut self, header: Header) {
         self.header = header;
         self.shared = false;

@@ -8,13 +8,9 @@ use std::{any::Any, sync::Arc};
 
 use millet_commit::fields::field::Visitor;
 use millet_core::{BoxFuture, Key};
-use smallbox::SmallBox;
 
 use super::{any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
-use crate::calling::erased::{AnyMsg, ServiceTable};
-
-/// The future of a method, which is as large as that of the service's largest. Up to 256 bytes lie in the run's own future.
-pub(crate) type MethodFuture<'a> = SmallBox<dyn Future<Output = ()> + Send + 'a, [u128; 16]>;
+use crate::calling::{message::Message, service::ServiceTable};
 
 /// A piece of work that runs as an exclusive turn.
 pub(crate) type Work = Box<dyn for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send>;
@@ -24,10 +20,10 @@ pub(crate) type Fire =
     Box<dyn for<'a> Fn(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send + Sync>;
 
 /// The methods of [`Grain`](crate::Grain) and [`Dispatch`](crate::Dispatch), where they are documented. A message is one
-/// of the grain's service, and is empty afterwards.
+/// of the grain's service, and its header has gone into the context.
 pub(crate) trait AnyGrain: Any + Send + Sync {
-    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a>;
-    fn read<'a>(&'a self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a>;
+    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
+    fn read<'a>(&'a self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
     fn persist(&mut self, see: Visitor<'_>);
     /// Whether a turn that ends now has something to save or to arm.
     fn is_dirty(&mut self) -> bool;

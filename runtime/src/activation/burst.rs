@@ -24,8 +24,8 @@ impl Host {
     pub(crate) fn join_burst<E>(
         &self,
         key: &Key,
-        message: Message,
-        plain: impl FnOnce(Option<Arc<Activation>>, Message) -> Result<(), E>,
+        message: Box<Message>,
+        plain: impl FnOnce(Option<Arc<Activation>>, Box<Message>) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut entry = self.catalog.lock(key);
         if entry.has_waited {
@@ -67,7 +67,7 @@ impl Host {
 impl Inner {
     /// The queue, if it holds a burst, has room, and one more message needs no charge and wakes no task.
     #[inline]
-    fn burst(&mut self, limit: usize, weight: Weight) -> Option<&mut Mailbox<Message>> {
+    fn burst(&mut self, limit: usize, weight: Weight) -> Option<&mut Mailbox<Box<Message>>> {
         let cold = self.cold.as_mut().filter(|_| self.phase == Phase::Running && !self.is_lost)?;
         let queued = cold.queue.len();
         let is_plain = cold.reader_wake.is_none() && weight.pays_for(queued) == 0;

@@ -86,7 +86,7 @@ impl System {
 
 /// Allocated on first use, so that idle activations stay small.
 pub(crate) struct Cold {
-    pub(crate) queue: Mailbox<Message>,
+    pub(crate) queue: Mailbox<Box<Message>>,
     pub(crate) system: VecDeque<System>,
     /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
     pub(crate) returned: Batch,

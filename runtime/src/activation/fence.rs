@@ -95,7 +95,7 @@ impl Activation {
 
     /// If the session is frozen, refuses the calls that `take` returns: no turn starts and no caller waits then (R4).
     /// Tells stay, because the session may be renewed. True if it refused any.
-    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Message>) -> bool {
+    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Box<Message>>) -> bool {
         if self.lease_status() != LeaseStatus::Frozen {
             return false;
         }

@@ -74,7 +74,7 @@ pub(crate) trait Runs {
         act: Arc<Self>,
         spawner: &dyn Spawner,
         grain: Option<Box<dyn AnyGrain>>,
-        first: Option<Message>,
+        first: Option<Box<Message>>,
         poll: FirstPoll<'_>,
     );
 
@@ -82,7 +82,7 @@ pub(crate) trait Runs {
     fn timer_run(act: Arc<Self>, grain: Box<dyn AnyGrain>, timer: SlabKey) -> BoxFuture<'static, ()>;
 }
 
-pub(crate) type Batch = VecDeque<Message>;
+pub(crate) type Batch = VecDeque<Box<Message>>;
 
 /// The lease of an activation. It never changes (R12).
 pub(crate) struct Lease {

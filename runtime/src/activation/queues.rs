@@ -21,15 +21,15 @@ use crate::calling::message::{FirstPoll, Message};
 /// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken {
     /// The activation has ended: look the grain up again.
-    Gone(Arc<Activation>, Message),
+    Gone(Arc<Activation>, Box<Message>),
     /// The lease has ended while the last turn still runs: the grain is elsewhere.
-    Lost(Message),
+    Lost(Box<Message>),
     /// Its session is frozen (R4).
-    Frozen(Message),
+    Frozen(Box<Message>),
     /// The mailbox is full.
-    Full(Arc<Activation>, Message),
+    Full(Arc<Activation>, Box<Message>),
     /// All mailboxes of the node together are, as the error says.
-    OverBudget(Box<ErrorKind>, Message),
+    OverBudget(Box<ErrorKind>, Box<Message>),
 }
 
 /// The result of [`Activation::refill`].
@@ -48,7 +48,7 @@ impl Activation {
     pub(crate) fn push(
         self: Arc<Self>,
         host: &Host,
-        mut message: Message,
+        mut message: Box<Message>,
         poll: FirstPoll<'_>,
     ) -> Result<(), NotTaken> {
         let grain = {
@@ -246,8 +246,8 @@ impl Activation {
     pub(crate) fn more_readers(
         &self,
         waker: &Waker,
-        take: impl FnOnce(&mut Batch, &mut Vec<Message>) -> Vec<Message>,
-    ) -> Vec<Message> {
+        take: impl FnOnce(&mut Batch, &mut Vec<Box<Message>>) -> Vec<Box<Message>>,
+    ) -> Vec<Box<Message>> {
         let mut inner = self.inner.lock();
         let cold = inner.cold();
         let taken = take(&mut cold.returned, cold.queue.waiting());

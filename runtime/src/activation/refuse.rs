@@ -22,12 +22,12 @@ const FORWARD_PAUSE: Duration = Duration::from_millis(100);
 impl Activation {
     /// Answers a message that has not run and will not run here. If the grain is elsewhere, a tell is forwarded and a
     /// call is resent by its caller (R13).
-    pub(crate) fn refuse(&self, message: Message, error: impl Into<PlatformError>) {
+    pub(crate) fn refuse(&self, message: Box<Message>, error: impl Into<PlatformError>) {
         // A worker's key is not the one that was called, and only errors of the called grain are followed.
         let is_worker = matches!(self.host.options.placement, Placement::Pool(_));
         let error = if is_worker { error.into() } else { error.into().at(&self.id()) };
         if !message.header.one_way {
-            return message.reject(self.host.grain.service, error);
+            return self.host.grain.service.reject(message, error);
         }
         if let Some(receipt) = message.header.trail.receipt()
             && receipt.refuse(&self.host.deps, &self.id(), &error)
@@ -43,7 +43,7 @@ impl Activation {
         self.host.deps.counters.tells_lost.add(1);
     }
 
-    fn follow(&self, message: Message, error: PlatformError) -> Result<(), PlatformError> {
+    fn follow(&self, message: Box<Message>, error: PlatformError) -> Result<(), PlatformError> {
         if !error.kind().is_followed() {
             return Err(error);
         }
@@ -53,7 +53,7 @@ impl Activation {
         self.send_on(message, is_placed).map_err(|kind| PlatformError::new(kind).at(&self.id()))
     }
 
-    fn send_on(&self, message: Message, is_placed: bool) -> Result<(), ErrorKind> {
+    fn send_on(&self, mut message: Box<Message>, is_placed: bool) -> Result<(), ErrorKind> {
         let deps = &self.host.deps;
         // A forwarded tell is an output of the session that accepted it, and ends with that session (G1c).
         let session = match self.lease.get() {
@@ -61,9 +61,9 @@ impl Activation {
             None => deps.owners.own_session(),
         };
         let session = session.filter(|session| !session.is_dead()).ok_or(ErrorKind::Fenced)?;
-        let Message { header, mut msg, .. } = message;
+        let Message { header, msg, .. } = &mut *message;
         let (method, args) =
-            caught_now(|| (self.host.grain.service.encode)(&mut msg)).unwrap_or_else(|panic| {
+            caught_now(|| (self.host.grain.service.encode)(msg)).unwrap_or_else(|panic| {
                 let why = format!("its arguments cannot be encoded: {}", panic_message(&*panic.payload));
                 Err(ErrorKind::BadArgument { why })
             })?;

@@ -121,7 +121,7 @@ impl Activation {
     }
 
     /// Takes the queued and returned messages that are `wanted`.
-    pub(crate) fn take_where(&self, wanted: &dyn Fn(&Header) -> bool) -> Vec<Message> {
+    pub(crate) fn take_where(&self, wanted: &dyn Fn(&Header) -> bool) -> Vec<Box<Message>> {
         let mut inner = self.inner.lock();
         let Some(cold) = inner.cold.as_mut().filter(|cold| cold.headers().any(wanted)) else {
             return Vec::new();

@@ -19,9 +19,8 @@ use millet_core::{
 
 use super::{
     binding::Binding,
-    erased::AnyMsg,
-    header::{Header, Trail, merged},
-    message::check_chain,
+    header::{Trail, merged},
+    message::{Message, check_chain},
     origin::{Ids, Origin},
 };
 
@@ -40,7 +39,7 @@ pub(crate) struct AnyRef {
 }
 
 impl AnyRef {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(
         binding: Arc<Binding>,
         key: Result<Key, ErrorKind>,
@@ -191,8 +190,9 @@ impl AnyRef {
 
     /// Puts the message into wire form, which empties it.
     #[inline]
-    fn envelope(&self, to: Target<'_>, msg: &mut AnyMsg, header: &Header) -> Result<Envelope, ErrorKind> {
-        let (method, args) = (self.binding.service.encode)(msg)?;
+    fn envelope(&self, to: Target<'_>, message: &mut Message) -> Result<Envelope, ErrorKind> {
+        let (method, args) = (self.binding.service.encode)(&mut message.msg)?;
+        let header = &message.header;
         Ok(Envelope {
             target: to.id(),
             method,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use millet_core::{BootTime, ErrorKind, GrainType, Key, MethodId};
 
 use super::{
-    erased::ServiceTable,
     message::{Blocker, FirstPoll, Message},
+    service::ServiceTable,
 };
 use crate::{
     deps::{Bindings, Deps},
@@ -28,29 +28,29 @@ pub(crate) enum NotDelivered {
     /// Not active here, and not to be activated here.
     Elsewhere,
     /// It will not run.
-    Refused(ErrorKind),
+    Refused(Box<ErrorKind>),
 }
 
 /// A message that was not taken, and why.
-pub(crate) type Undelivered = Box<(NotDelivered, Message)>;
+pub(crate) type Undelivered = (NotDelivered, Box<Message>);
 
 /// Delivers to this node's grains of a service. `hosts` implements it.
 pub(crate) trait Deliver: Send + Sync {
     fn deliver(
         &self,
         key: &Key,
-        message: Message,
+        message: Box<Message>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered>;
     /// Announces a delivery, so that its cache misses overlap with the making of the message.
     fn prefetch(&self, key: &Key);
     /// As `deliver`, for a local call whose caller has just read the clock.
-    fn ask(&self, key: &Key, message: Message, now: BootTime) -> Result<(), Undelivered>;
+    fn ask(&self, key: &Key, message: Box<Message>, now: BootTime) -> Result<(), Undelivered>;
     /// A call that was made at `since` is delivered and has no answer yet. Its turn may have held the caller up.
     fn note_delivery(&self, method: MethodId, since: BootTime);
     /// As `deliver`, for a local tell.
-    fn tell(&self, key: &Key, message: Message) -> Result<(), Undelivered>;
+    fn tell(&self, key: &Key, message: Box<Message>) -> Result<(), Undelivered>;
     fn blocker(&self, key: &Key) -> Option<Blocker>;
 }
 

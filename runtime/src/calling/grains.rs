@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millet_core::callee::{Addressable, IntoKey};
 
-use super::{any_ref::AnyRef, erased::ServiceTable};
+use super::{any_ref::AnyRef, service::ServiceTable};
 use crate::{GrainRef, Hosted, deps::Deps};
 
 /// Makes references to the cluster's grains. Cheap to clone; it does not keep its node running.

@@ -180,6 +180,21 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    /// Of a message that is not sent yet.
+    pub(crate) const BLANK: Self = Self::local(RequestId(0), BootTime(0), BootTime(0), Trail(None), false);
+
+    /// Fills a blank header in, for a message that is made on this node.
+    #[inline(always)]
+    pub(crate) fn fill(&mut self, request: RequestId, sent: BootTime, deadline: BootTime, trail: Trail) {
+        (self.request, self.sent, self.deadline, self.trail) = (request, sent, deadline, trail);
+    }
+
+    /// Moves it out of its message.
+    #[inline(always)]
+    pub(crate) fn take(&mut self) -> Self {
+        Self { trail: std::mem::take(&mut self.trail), ..*self }
+    }
+
     pub(crate) fn is_call(&self) -> bool {
         !self.one_way
     }
@@ -210,7 +225,7 @@ impl Header {
 
     /// The header of a message that is made on this node.
     #[inline(always)]
-    pub(crate) fn local(
+    pub(crate) const fn local(
         request: RequestId,
         sent: BootTime,
         deadline: BootTime,
@@ -224,8 +239,8 @@ impl Header {
             trail,
             one_way,
             is_routed: false,
-            waited: Waited::default(),
-            weight: Weight::default(),
+            waited: Waited::UNTIMED,
+            weight: Weight::NONE,
         }
     }
 }

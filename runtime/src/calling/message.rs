@@ -2,68 +2,46 @@
 
 use std::{collections::VecDeque, fmt, time::Duration};
 
-use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, limits};
+use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, limits};
 
-use super::{
-    erased::{AnyMsg, ServiceTable},
-    header::Header,
-    reply::AnyReply,
-};
-use crate::{
-    tasks::RunGroup,
-    unwind::{caught_now, panic_message},
-};
+use super::{erased::AnyValue, header::Header, reply::AnyReply};
+use crate::tasks::RunGroup;
 
-/// Takes the reply out of a message of one method, and leaves the arguments in it.
-pub(crate) type TakeReply = fn(&mut AnyMsg) -> AnyReply;
-
-/// A call or tell, with its header.
-pub(crate) struct Message {
+/// A call or tell, with its header. It lies in one allocation from its sender to its turn, and only the pointer moves.
+pub(crate) struct Message<T: ?Sized = AnyValue> {
     pub(crate) header: Header,
-    pub(crate) msg: AnyMsg,
-    /// Of a local caller, which takes its message back if the grain is elsewhere.
-    pub(crate) take_reply: Option<TakeReply>,
+    /// The method that it calls.
+    pub(crate) info: &'static MethodInfo,
+    /// Takes the reply out of `msg`, and leaves the arguments. Only a local caller has it, which takes its message back
+    /// if the grain is elsewhere.
+    pub(crate) take_reply: Option<fn(&mut AnyValue) -> AnyReply>,
+    /// The service's [`Msg`](crate::Hosted::Msg).
+    pub(crate) msg: T,
 }
 
 impl Message {
-    /// A message whose sender does not take it back if it will not run.
-    #[inline]
-    pub(crate) fn new(header: Header, msg: AnyMsg) -> Self {
-        Self { header, msg, take_reply: None }
+    /// A message whose header is still to be filled in.
+    #[inline(always)]
+    pub(crate) fn new<T: Send + 'static>(info: &'static MethodInfo, msg: T) -> Box<Self> {
+        Box::new(Message { header: Header::BLANK, info, take_reply: None, msg: Some(msg) })
     }
 
     /// The bytes that it takes while it waits.
     #[inline]
     pub(crate) fn bytes(&self) -> usize {
-        size_of::<Self>() + self.msg.heap_bytes() + self.header.weight.bytes()
-    }
-
-    /// Answers with an error. `Moved` and `Fenced` give a local caller its message back, so that it can resend it through
-    /// the directory. If the caller has gone, this drops the arguments and catches a panic of their `Drop`.
-    pub(crate) fn reject(self, service: &ServiceTable, error: PlatformError) {
-        let Self { header, mut msg, take_reply } = self;
-        let bounce = move || match take_reply.filter(|_| error.kind().is_followed()) {
-            Some(take_reply) => take_reply(&mut msg).give_back(msg, header, error),
-            None => (service.reject)(&mut msg, error),
-        };
-        let Err(panic) = caught_now(bounce) else { return };
-        let why = format!("dropping its arguments panicked: {}", panic_message(&*panic.payload));
-        tracing::error!(why, "a refused call");
-        for orphan in panic.orphans {
-            orphan(ErrorKind::BadArgument { why: why.clone() }.into());
-        }
+        size_of::<Box<Self>>() + size_of_val(self) + self.header.weight.bytes()
     }
 }
 
 /// Takes the messages that are `wanted` out of a mailbox. The others keep their order.
 pub(crate) fn take_out(
-    returned: &mut VecDeque<Message>,
-    queue: &mut Vec<Message>,
+    returned: &mut VecDeque<Box<Message>>,
+    queue: &mut Vec<Box<Message>>,
     wanted: &dyn Fn(&Header) -> bool,
-) -> Vec<Message> {
+) -> Vec<Box<Message>> {
     let is_wanted = |message: &Message| wanted(&message.header);
     let (mut taken, others): (VecDeque<_>, VecDeque<_>) =
-        std::mem::take(returned).into_iter().partition(is_wanted);
+        std::mem::take(returned).into_iter().partition(|message| is_wanted(message));
     *returned = others;
     taken.extend(queue.extract_if(.., |message| is_wanted(message)));
     taken.into()

@@ -1,7 +1,9 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
-//! `refs` has the typed reference, whose messages and results travel `erased`. `any_ref` sends a `message` with its `header`
-//! through a `binding`, `wait` waits for its `reply` or `wire_reply`, and `slot` packs its arguments.
+//! `refs` has the typed reference, whose messages and results travel `erased`; only the table of their `service`
+//! knows their types. `any_ref` sends a `message` with its `header`
+//! through a `binding`, and `slot` packs its arguments. A `reply` goes to a local caller's `answer`
+//! or to a `wire_reply`, and `wait` waits for it.
 //! `origin` is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
 //! outside a turn, `many` calls several grains at once, `routed` finds the key in the arguments, and `rings` finds calls
 //! that wait for each other. `retrying` sends a call again, and `grains` makes references outside of any grain.
@@ -10,6 +12,7 @@
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
 //! `impl<G: PlayerGrain> Dispatch<G> for Player`. Generated code is minimal and calls ordinary functions.
 
+mod answer;
 pub(crate) mod any_ref;
 pub(crate) mod binding;
 pub(crate) mod detached;
@@ -25,6 +28,7 @@ pub(crate) mod reply;
 mod retrying;
 pub(crate) mod rings;
 pub(crate) mod routed;
+pub(crate) mod service;
 #[doc(hidden)]
 pub mod slot;
 pub(crate) mod tell;

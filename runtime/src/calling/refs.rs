@@ -6,8 +6,10 @@ use std::{marker::PhantomData, time::Duration};
 use millet_core::{CallError, Key, PlatformError};
 
 use super::{
+    answer,
     any_ref::AnyRef,
-    erased::{AnyMsg, MethodTable, typed, wrong_type},
+    erased::{AnyValue, HasTable as _, place, take, wrong_type},
+    message::Message,
     reply::AnyReply,
 };
 use crate::{Hosted, HostedMethod, Reply};
@@ -76,12 +78,15 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         args: M::Args,
     ) -> Result<M::Res, CallError<M::Error>> {
-        let call = {
-            let (method, (reply, answer)) = (MethodTable::of::<M>(), AnyReply::channel());
-            let msg = AnyMsg::new::<S>(M::into_msg(args, Reply::of(reply)), &method.info);
-            self.any.call(method, msg, take_reply::<M>, answer)
+        let (answer, message) = {
+            let (to, answer) = answer::channel::<Result<M::Res, M::Error>>();
+            let reply = Reply { any: AnyReply::caller(to), method: PhantomData };
+            let mut message = Message::new(&M::TABLE.facts.info, M::into_msg(args, reply));
+            message.take_reply = Some(take_reply::<M>);
+            (answer, message)
         };
-        typed(call.await)
+        let ended = self.any.call(&M::TABLE.facts, message, &answer).await;
+        self.any.result(M::TABLE, ended, &answer)
     }
 
     /// A call that Millet makes for its node while a turn waits. It is not one of the turn's, and joins no transaction.
@@ -106,12 +111,13 @@ impl<S: Hosted> GrainRef<S> {
     #[inline]
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let heap_bytes = M::heap_bytes(&args);
-        self.any.tell(AnyMsg::new::<S>(M::into_msg(args, Reply::nobody()), const { &M::INFO }), heap_bytes)
+        let msg = M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData });
+        self.any.tell(Message::new(&M::TABLE.facts.info, msg), heap_bytes)
     }
 }
 
-fn take_reply<M: HostedMethod>(msg: &mut AnyMsg) -> AnyReply {
-    let Ok((args, reply)) = M::from_msg(msg.take::<M::Service>()) else { wrong_type() };
-    *msg = AnyMsg::new::<M::Service>(M::into_msg(args, Reply::of(AnyReply::NOBODY)), msg.info);
+fn take_reply<M: HostedMethod>(msg: &mut AnyValue) -> AnyReply {
+    let Ok((args, reply)) = M::from_msg(take(msg)) else { wrong_type() };
+    *place(msg) = Some(M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData }));
     reply.any
 }

@@ -6,8 +6,9 @@ use millet_core::{CallError, Method, Outcome, PlatformError};
 use tokio::sync::oneshot;
 
 use super::{
-    erased::{Answer, AnyMsg, MethodTable, erase, typed},
-    header::Header,
+    answer::{self, Answer},
+    erased::{AnyValue, HasTable as _, MethodTable, take},
+    message::Message,
     wire_reply::WireReply,
 };
 use crate::{
@@ -19,84 +20,107 @@ use crate::{
 /// because its turn panics, the runtime answers `Panicked`.
 pub struct Reply<M: Method> {
     pub(crate) any: AnyReply,
-    _method: PhantomData<fn() -> M>,
+    pub(crate) method: PhantomData<fn() -> M>,
 }
 
 impl<M: Method> Reply<M> {
     /// To a caller in this process.
     pub fn local(to: oneshot::Sender<Result<M::Res, CallError<M::Error>>>) -> Self {
-        let send = move |answer| drop(to.send(typed(answer)));
-        Self::of(AnyReply(ReplyTo::Local(Box::new(Box::new(send)))))
+        let send = move |given: Given<'_>| {
+            note_woken_task();
+            drop(to.send(match given {
+                Given::Value(value) => take::<Result<_, _>>(value).map_err(CallError::App),
+                Given::Encoded(outcome) => M::decode_result(outcome),
+                Given::Failed(error) => Err(error.into()),
+            }));
+        };
+        Self { any: AnyReply(ReplyTo::Local(Box::new(Box::new(send)))), method: PhantomData }
     }
     /// To a caller elsewhere.
     #[inline]
     pub fn wire(to: WireReply) -> Self {
-        Self::of(AnyReply(ReplyTo::Wire(to)))
+        Self { any: AnyReply(ReplyTo::Wire(to)), method: PhantomData }
     }
     /// A reply that nobody waits for, as for a tell.
     #[inline]
     pub fn nobody() -> Self {
-        Self::of(AnyReply::NOBODY)
-    }
-    #[inline(always)]
-    pub(crate) fn of(any: AnyReply) -> Self {
-        Self { any, _method: PhantomData }
+        Self { any: AnyReply::NOBODY, method: PhantomData }
     }
 
     /// Hands the result over. Only the runtime calls this, after the exit check.
     #[inline]
     pub fn send(self, result: Result<M::Res, CallError<M::Error>>) {
-        self.any.send(MethodTable::of::<M>(), erase(result));
+        match result {
+            Ok(value) => self.any.send(M::TABLE, Ok(value)),
+            Err(CallError::App(error)) => self.any.send(M::TABLE, Err(error)),
+            Err(CallError::Platform(error)) => self.any.fail(error),
+        }
     }
 }
 
 /// A [`Reply`] without its method.
 pub(crate) struct AnyReply(ReplyTo);
 
-type SendAnswer = Box<dyn FnOnce(Answer) + Send + Sync>;
-
 enum ReplyTo {
     /// A caller in this process that has a channel of its own. Boxed twice, to keep every message small.
-    Local(Box<SendAnswer>),
-    /// A reference of this process, which also takes its message back if the turn did not start.
-    Caller(oneshot::Sender<ToCaller>),
+    Local(Box<Give>),
+    /// A reference of this process: the value moves, nothing is encoded.
+    Caller(answer::Sender),
     /// A caller elsewhere.
     Wire(WireReply),
     /// Nobody waits for a reply: the message is a tell.
     Nobody,
 }
 
-/// What a reference of this process receives. The value moves, nothing is encoded.
-pub(crate) enum ToCaller {
-    /// The call has ended.
-    Done(Answer),
-    /// The turn did not start: the caller resends the message through the directory.
-    Back(Box<(AnyMsg, Header)>),
+type Give = Box<dyn FnOnce(Given<'_>) + Send + Sync>;
+
+/// An answer for [`Reply::local`].
+enum Given<'a> {
+    Value(&'a mut AnyValue),
+    Encoded(Outcome),
+    Failed(PlatformError),
 }
 
 impl AnyReply {
     pub(crate) const NOBODY: Self = Self(ReplyTo::Nobody);
 
-    /// The reply for a call through a reference, and where that reference hears it.
-    #[inline(never)]
-    pub(crate) fn channel() -> (Self, oneshot::Receiver<ToCaller>) {
-        let (to, from) = oneshot::channel();
-        (Self(ReplyTo::Caller(to)), from)
+    #[inline(always)]
+    pub(super) fn caller(to: answer::Sender) -> Self {
+        Self(ReplyTo::Caller(to))
     }
 
-    /// Sends an answer of `method`.
-    pub(crate) fn send(self, method: &MethodTable, answer: Answer) {
+    /// Sends what `method` has returned.
+    #[inline]
+    pub(crate) fn send<T: Send + 'static, E: Send + 'static>(
+        self,
+        method: &MethodTable<T, E>,
+        result: Result<T, E>,
+    ) {
         match self.into_inner() {
-            ReplyTo::Wire(to) => to.send(method.encode(answer)),
-            other => other.send_value(answer),
+            ReplyTo::Local(give) => give(Given::Value(&mut Some(result))),
+            ReplyTo::Caller(to) => to.send_value(result),
+            ReplyTo::Wire(to) => to.send((method.encode_result)(result)),
+            ReplyTo::Nobody => {}
         }
     }
 
-    /// As `send`, for an answer in wire form.
-    pub(crate) fn send_encoded(self, method: &MethodTable, outcome: Outcome) {
+    /// As `send`, for a result in wire form.
+    pub(crate) fn send_encoded(self, outcome: Outcome) {
         match self.into_inner() {
+            ReplyTo::Local(give) => give(Given::Encoded(outcome)),
+            ReplyTo::Caller(mut to) => to.send(Answer::Encoded(Box::new(outcome))),
             ReplyTo::Wire(to) => to.send(outcome),
-            other => other.send_value((method.decode_result)(outcome)),
+            ReplyTo::Nobody => {}
+        }
+    }
+
+    /// Answers with an error of the platform.
+    pub(crate) fn fail(self, error: PlatformError) {
+        match self.into_inner() {
+            ReplyTo::Local(give) => give(Given::Failed(error)),
+            ReplyTo::Caller(mut to) => to.send(Answer::Failed(error)),
+            ReplyTo::Wire(to) => to.send(Err(error.into())),
+            ReplyTo::Nobody => {}
         }
     }
 
@@ -114,10 +138,10 @@ impl AnyReply {
         matches!(self.0, ReplyTo::Nobody)
     }
 
-    pub(super) fn give_back(self, msg: AnyMsg, header: Header, error: PlatformError) {
+    pub(super) fn give_back(self, message: Box<Message>, error: PlatformError) {
         match self.into_inner() {
-            ReplyTo::Caller(to) => drop(to.send(ToCaller::Back(Box::new((msg, header))))),
-            other => other.fail(error),
+            ReplyTo::Caller(mut to) => to.send(Answer::Back(message)),
+            other => Self(other).fail(error),
         }
     }
 
@@ -128,37 +152,12 @@ impl AnyReply {
     }
 
     /// Drops it unanswered. During a turn's panic it is kept instead, to be told of the panic.
-    #[cold]
+    #[inline(never)]
     fn abandon(&mut self) {
         let to = std::mem::replace(&mut self.0, ReplyTo::Nobody);
         if std::thread::panicking() && TURNS.get() > 0 {
-            ORPHANS.with_borrow_mut(|orphans| orphans.push(Box::new(move |error| to.fail(error))));
-        }
-    }
-}
-
-impl ReplyTo {
-    fn fail(self, error: PlatformError) {
-        match self {
-            Self::Wire(to) => to.send(Err(error.into())),
-            other => other.send_value(Err(error.into())),
-        }
-    }
-
-    #[inline(always)]
-    fn send_value(self, answer: Answer) {
-        // A caller that has gone away is no error: the turn ran all the same.
-        match self {
-            Self::Local(send) => {
-                note_woken_task();
-                send(answer);
-            }
-            Self::Caller(to) => {
-                note_woken_task();
-                drop(to.send(ToCaller::Done(answer)));
-            }
-            Self::Wire(_) => unreachable!("an answer for the wire is encoded"),
-            Self::Nobody => {}
+            let orphan = move |error| Self(to).fail(error);
+            ORPHANS.with_borrow_mut(|orphans| orphans.push(Box::new(orphan)));
         }
     }
 }

@@ -1,54 +1,89 @@
 //! How a caller waits for its answer, and which error it gets at its deadline (R13).
 
-use millet_core::{BootTime, ErrorKind};
-use tokio::sync::oneshot;
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    task::{Context, Poll},
+};
 
-use super::{message::Blocker, wire_reply::unanswered};
+use millet_core::{BootTime, ErrorKind};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::{
+    answer::{self, Answer},
+    message::Blocker,
+    wire_reply::unanswered,
+};
 use crate::deps::Deps;
 
-/// How the wait for an answer ended.
-pub(crate) enum Heard<T> {
-    Answer(T),
-    /// The other side was dropped.
-    Nothing,
-    /// The deadline came first.
-    Late,
+/// Where an answer arrives. An error means that the other end was dropped.
+pub(crate) trait Channel {
+    type Answer;
+    /// The answer, if it has come.
+    fn try_hear(&mut self) -> Option<Result<Self::Answer, ErrorKind>>;
+    fn poll_hear(&mut self, cx: &mut Context<'_>) -> Poll<Result<Self::Answer, ErrorKind>>;
 }
 
-/// Waits for an answer until `deadline` of the boot clock.
-pub(crate) async fn hear<T>(deps: &Deps, rx: &mut oneshot::Receiver<T>, deadline: BootTime) -> Heard<T> {
-    match rx.try_recv() {
-        Ok(answer) => return Heard::Answer(answer),
-        Err(oneshot::error::TryRecvError::Closed) => return Heard::Nothing,
-        Err(oneshot::error::TryRecvError::Empty) => {}
+impl<T> Channel for oneshot::Receiver<T> {
+    type Answer = T;
+
+    fn try_hear(&mut self) -> Option<Result<T, ErrorKind>> {
+        match self.try_recv() {
+            Ok(answer) => Some(Ok(answer)),
+            Err(TryRecvError::Closed) => Some(Err(unanswered())),
+            Err(TryRecvError::Empty) => None,
+        }
+    }
+
+    fn poll_hear(&mut self, cx: &mut Context<'_>) -> Poll<Result<T, ErrorKind>> {
+        Pin::new(self).poll(cx).map_err(|_| unanswered())
+    }
+}
+
+impl Channel for &answer::Receiver {
+    type Answer = Answer;
+
+    fn try_hear(&mut self) -> Option<Result<Answer, ErrorKind>> {
+        self.answer().map(Ok)
+    }
+
+    fn poll_hear(&mut self, cx: &mut Context<'_>) -> Poll<Result<Answer, ErrorKind>> {
+        self.poll(cx).map(Ok)
+    }
+}
+
+/// Waits until `deadline` of the boot clock for the answer to a call that was delivered at `pushed`.
+pub(crate) async fn hear<C: Channel>(
+    deps: &Deps,
+    from: &mut C,
+    (pushed, deadline): (BootTime, BootTime),
+    blocker: impl FnOnce() -> Option<Blocker>,
+) -> Result<C::Answer, ErrorKind> {
+    if let Some(answer) = from.try_hear() {
+        return answer;
     }
     loop {
         let now = deps.clock.boottime();
         if now >= deadline {
-            return Heard::Late;
+            return too_late(from, blocker, pushed);
         }
-        match tokio::time::timeout(deadline.since(now), &mut *rx).await {
-            Ok(Ok(answer)) => return Heard::Answer(answer),
-            Ok(Err(_)) => return Heard::Nothing,
-            // Tokio's timer fired, but only the boot clock decides the deadline.
-            Err(_) => {}
+        // If tokio's timer fires, look again: only the boot clock decides the deadline.
+        if let Ok(answer) = tokio::time::timeout(deadline.since(now), poll_fn(|cx| from.poll_hear(cx))).await
+        {
+            return answer;
         }
     }
 }
 
 /// The result of a call whose deadline has passed. Reads the blocker first and the answer second: a turn that had ended
 /// by then has answered, so it is never reported as not started (R13).
-pub(crate) fn too_late<T>(
-    rx: &mut oneshot::Receiver<T>,
+fn too_late<C: Channel>(
+    from: &mut C,
     blocker: impl FnOnce() -> Option<Blocker>,
     pushed: BootTime,
-) -> Result<T, ErrorKind> {
+) -> Result<C::Answer, ErrorKind> {
     let blocker = blocker();
-    match rx.try_recv() {
-        Ok(answer) => Ok(answer),
-        Err(oneshot::error::TryRecvError::Closed) => Err(unanswered()),
-        Err(oneshot::error::TryRecvError::Empty) => Err(late(blocker, pushed)),
-    }
+    from.try_hear().unwrap_or_else(|| Err(late(blocker, pushed)))
 }
 
 /// The error for a call with no answer at its deadline. If an exclusive turn that began before the call still runs, the

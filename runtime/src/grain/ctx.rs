@@ -27,7 +27,7 @@ use crate::{
         flags::Flag,
         source::find_resource,
     },
-    calling::{any_ref::AnyRef, erased::ServiceTable, origin::Fence, routed},
+    calling::{any_ref::AnyRef, origin::Fence, routed, service::ServiceTable},
 };
 
 /// Between two tries to get an id.

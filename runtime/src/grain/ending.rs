@@ -22,11 +22,7 @@ use crate::{
         flags::Flag,
         panics::run_caught,
     },
-    calling::{
-        erased::{Answer, AnyResult, MethodTable},
-        header::Header,
-        reply::AnyReply,
-    },
+    calling::{header::Header, reply::AnyReply},
     checks::LeaseStatus,
     hooks::End,
     metrics::pace::LONG,
@@ -37,7 +33,7 @@ use crate::{
 
 /// The end of a turn. Ready at once if nothing needs saving and the lease is valid.
 #[must_use = "the turn ends when this has ended"]
-pub struct Ending<'a>(Option<BoxFuture<'a, ()>>);
+pub struct Ending<'a>(pub(super) Option<BoxFuture<'a, ()>>);
 
 impl Future for Ending<'_> {
     type Output = ();
@@ -48,22 +44,34 @@ impl Future for Ending<'_> {
     }
 }
 
+/// What a method has returned, without its type.
+pub(super) trait Returned: Send {
+    fn send(self: Box<Self>, to: AnyReply);
+    /// The method's own error, as the console shows it.
+    fn error_text(&self) -> Option<String>;
+}
+
+/// How a turn has ended.
+pub(super) type Answer = Result<Box<dyn Returned>, CallError<Box<dyn Returned>>>;
+
 /// A reply, and the method whose answer it takes.
 pub(super) struct Replying {
     pub(super) to: AnyReply,
-    pub(super) method: &'static MethodTable,
+    pub(super) method: &'static MethodInfo,
 }
 
 impl Replying {
-    #[inline(always)]
     fn send(self, answer: Answer) {
-        self.to.send(self.method, answer);
+        match answer {
+            Ok(returned) | Err(CallError::App(returned)) => returned.send(self.to),
+            Err(CallError::Platform(error)) => self.to.fail(error),
+        }
     }
 }
 
 impl AnyCtx {
     /// Ends an exclusive turn. `is_dirty`: it has something to save.
-    pub(super) fn complete<'a>(
+    pub(super) fn end_exclusive<'a>(
         &'a self,
         g: &'a mut dyn AnyGrain,
         is_dirty: bool,
@@ -78,7 +86,7 @@ impl AnyCtx {
     }
 
     /// Ends a shared turn.
-    pub(super) fn complete_shared(&self, reply: Replying, answer: Answer) -> Ending<'_> {
+    pub(super) fn end_shared(&self, reply: Replying, answer: Answer) -> Ending<'_> {
         self.reply_when_stored(reply, self.as_heard(answer, false))
     }
 
@@ -126,7 +134,7 @@ impl AnyCtx {
             return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
         }
         if self.is_lent() {
-            self.stopwatch(method.info.id)(&self.act);
+            self.stopwatch(method.id)(&self.act);
             // An error of the platform is counted where the call was handed over.
             return reply.send(answer.map_err(|error| match error {
                 CallError::App(_) => self.counted(method, error),
@@ -135,7 +143,7 @@ impl AnyCtx {
         }
         let is_discarded = self.has(Note::SendFailed) && (answer.is_err() || self.has(Note::Failed));
         if !is_discarded {
-            self.note_cause(g, method.info.name);
+            self.note_cause(g, method.name);
         }
         if is_discarded {
             Box::pin(saving::discard_turn(&self.act, g)).await;
@@ -159,7 +167,7 @@ impl AnyCtx {
                 let answer = answer.map_err(|error| self.counted(method, error));
                 self.hold(
                     &commits,
-                    &method.info,
+                    method,
                     End::of(&answer),
                     Box::new(|error| reply.send(error.map_or(answer, |error| Err(error.into())))),
                 )
@@ -207,7 +215,7 @@ impl AnyCtx {
     }
 
     fn hand_over_encoded(&self, args: Bytes, reply: Replying) {
-        let method = reply.method.info.id;
+        let method = reply.method.id;
         let Header { request, deadline, one_way, is_routed, ref trail, .. } = self.header;
         let (chain, context) = (trail.chain().clone(), trail.wire_context());
         let (target, sender) =
@@ -240,7 +248,7 @@ impl AnyCtx {
             }
             match outcome {
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
-                outcome => reply.to.send_encoded(reply.method, outcome.map_err(|error| error.at(&act.id()))),
+                outcome => reply.to.send_encoded(outcome.map_err(|error| error.at(&act.id()))),
             }
             hooked.inspect(|turn| turn.end(&end));
         });
@@ -249,25 +257,31 @@ impl AnyCtx {
 
     #[inline(always)]
     fn reply(&self, reply: Replying, answer: Answer) -> Ending<'_> {
-        if self.leaves_at_once(&reply) {
+        if self.leaves_at_once(&reply.to, reply.method) {
             let method = reply.method;
             reply.send(answer.map_err(|error| self.counted(method, error)));
             return Ending(None);
         }
+        self.reply_later(reply, answer)
+    }
+
+    /// Replies to a turn that has not passed [`Self::leaves_at_once`].
+    #[cold]
+    pub(super) fn reply_later(&self, reply: Replying, answer: Answer) -> Ending<'_> {
         Ending(Some(Box::pin(self.wait_and_reply(reply, answer))))
     }
 
     /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
     /// turn is timed. A turn with hooks ends in `wait_and_reply`.
     #[inline(always)]
-    fn leaves_at_once(&self, reply: &Replying) -> bool {
+    pub(super) fn leaves_at_once(&self, reply: &AnyReply, method: &MethodInfo) -> bool {
         let is_timed = self.header.waited.read().is_some();
-        if !is_timed && reply.to.is_to_nobody() {
+        if !is_timed && reply.is_to_nobody() {
             return true;
         }
         let now = self.act.host.deps.clock.boottime();
         if is_timed || now > self.header.sent.after(LONG) {
-            self.note_time(&reply.method.info, now);
+            self.note_time(method, now);
             if is_timed && self.act.host.hooks.is_some() {
                 return false;
             }
@@ -313,9 +327,13 @@ impl AnyCtx {
     /// Counts the error of a turn. It takes the error by value, so that a result need not be put in memory for it.
     #[cold]
     #[inline(never)]
-    fn counted(&self, method: &MethodTable, error: CallError<AnyResult>) -> CallError<AnyResult> {
-        self.act.host.meter.note_error(&self.act.key, method.info.id, &|| match &error {
-            CallError::App(own) => caught_now(|| (method.error_text)(own))
+    fn counted(
+        &self,
+        method: &MethodInfo,
+        error: CallError<Box<dyn Returned>>,
+    ) -> CallError<Box<dyn Returned>> {
+        self.act.host.meter.note_error(&self.act.key, method.id, &|| match &error {
+            CallError::App(own) => caught_now(|| own.error_text())
                 .ok()
                 .flatten()
                 .unwrap_or_else(|| "the method's own error".into()),
@@ -324,7 +342,7 @@ impl AnyCtx {
         error
     }
 
-    fn error(&self, kind: ErrorKind) -> CallError<AnyResult> {
+    fn error(&self, kind: ErrorKind) -> CallError<Box<dyn Returned>> {
         CallError::Platform(PlatformError::new(kind).at(&self.act.id()))
     }
 }

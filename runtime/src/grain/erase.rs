@@ -4,16 +4,19 @@ use std::any::Any;
 
 use millet_commit::fields::field::Visitor;
 use millet_core::{BoxFuture, Key};
-use smallbox::smallbox;
 
 use crate::{
     Create, Ctx, Dispatch, EndReason, Grain, PackedMemory, Persist,
     activation::{
         any_ctx::AnyCtx,
-        any_grain::{AnyGrain, GrainTable, Made, MethodFuture},
+        any_grain::{AnyGrain, GrainTable, Made},
         source::Source,
     },
-    calling::erased::{AnyMsg, ServiceTable, wrong_type},
+    calling::{
+        erased::{take, wrong_type},
+        message::Message,
+        service::ServiceTable,
+    },
     state::saving::needs_save,
 };
 
@@ -30,12 +33,17 @@ fn create<G: Grain>(key: &Key, source: &dyn Source) -> Made {
 }
 
 impl<G: Grain> AnyGrain for G {
-    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a> {
-        smallbox!(G::Service::write(self, Ctx::of(ctx), msg.take::<G::Service>()))
+    fn write<'a>(&'a mut self, ctx: &'a AnyCtx, mut message: Box<Message>) -> BoxFuture<'a, ()> {
+        // Allocated first, so that the future is built in its place and not copied there.
+        let place = Box::new_uninit();
+        let future = Box::write(place, G::Service::write(self, Ctx::of(ctx), take(&mut message.msg)));
+        pinned(future)
     }
 
-    fn read<'a>(&'a self, ctx: &'a AnyCtx, msg: &mut AnyMsg) -> MethodFuture<'a> {
-        smallbox!(G::Service::read(self, Ctx::of(ctx), msg.take::<G::Service>()))
+    fn read<'a>(&'a self, ctx: &'a AnyCtx, mut message: Box<Message>) -> BoxFuture<'a, ()> {
+        let place = Box::new_uninit();
+        let future = Box::write(place, G::Service::read(self, Ctx::of(ctx), take(&mut message.msg)));
+        pinned(future)
     }
 
     fn persist(&mut self, see: Visitor<'_>) {
@@ -65,6 +73,11 @@ impl<G: Grain> AnyGrain for G {
     fn unpack_memory(&mut self, memory: &PackedMemory) -> Result<(), String> {
         Grain::unpack_memory(self, memory)
     }
+}
+
+#[inline(always)]
+fn pinned<'a>(future: Box<dyn Future<Output = ()> + Send + 'a>) -> BoxFuture<'a, ()> {
+    Box::into_pin(future)
 }
 
 /// The grain for a closure that one of its own turns has left.

@@ -49,7 +49,7 @@ pub(crate) fn set(
     let (method, args) = (MethodId(call.method), call.args.clone());
     let fire: Fire =
         Box::new(move |g, ctx| match ctx.act.host.grain.service.decode_tell(method, args.clone()) {
-            Ok(mut msg) => Box::pin(g.write(ctx, &mut msg)),
+            Ok(message) => g.write(ctx, message),
             Err(error) => {
                 tracing::error!(grain = %ctx.act.id(), %error, "a method timer's arguments cannot be read");
                 Box::pin(std::future::ready(()))

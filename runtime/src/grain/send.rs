@@ -16,7 +16,7 @@ use millet_core::{
 use crate::{
     Ctx, Grain, Hosted,
     activation::any_ctx::{AnyCtx, Note},
-    calling::{erased::ServiceTable, rings::millis},
+    calling::{rings::millis, service::ServiceTable},
 };
 
 /// A service that takes sends. Generated code implements it.

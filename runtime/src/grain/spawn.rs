@@ -18,13 +18,14 @@ use crate::{
         cold::System,
         flags::Flag,
     },
-    calling::erased::AnyResult,
+    calling::erased::{AnyValue, take},
     tasks::note_woken_task,
     unwind::{Panic, caught, caught_now},
 };
 
 /// The turn that gets the result of spawned work.
-type Then = Box<dyn for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx, AnyResult) -> BoxFuture<'a, ()> + Send>;
+type Then =
+    Box<dyn for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx, Box<AnyValue>) -> BoxFuture<'a, ()> + Send>;
 
 impl<G: Grain> Ctx<G> {
     /// Runs `work` off the turn; `then` runs as an exclusive turn with its result. Both end with the
@@ -35,7 +36,7 @@ impl<G: Grain> Ctx<G> {
         work: impl Future<Output = R> + Send + 'static,
         then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
     ) -> bool {
-        self.any.spawn(Box::pin(async { AnyResult::new(work.await) }), continuation(then))
+        self.any.spawn(Box::pin(async { erased(work.await) }), continuation(then))
     }
 
     /// As [`spawn`](Self::spawn), with an async continuation: `|g, ctx, r| Box::pin(async move { … })`.
@@ -47,8 +48,9 @@ impl<G: Grain> Ctx<G> {
     where
         F: for<'a> FnOnce(&'a mut G, &'a Ctx<G>, R) -> BoxFuture<'a, ()> + Send + 'static,
     {
-        let then: Then = Box::new(move |g, ctx, mut result| then(downcast(g), Ctx::of(ctx), result.take()));
-        self.any.spawn(Box::pin(async { AnyResult::new(work.await) }), then)
+        let then: Then =
+            Box::new(move |g, ctx, mut result| then(downcast(g), Ctx::of(ctx), take(&mut *result)));
+        self.any.spawn(Box::pin(async { erased(work.await) }), then)
     }
 
     /// As [`spawn`](Self::spawn), for work that blocks its thread. It cannot be aborted: the end of the
@@ -58,7 +60,7 @@ impl<G: Grain> Ctx<G> {
         work: impl FnOnce() -> R + Send + 'static,
         then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
     ) -> bool {
-        self.any.spawn_blocking(Box::new(|| AnyResult::new(work())), continuation(then))
+        self.any.spawn_blocking(Box::new(|| erased(work())), continuation(then))
     }
 
     /// Runs `fire` as an exclusive turn after `after`, and then `every` so often at a fixed rate:
@@ -75,9 +77,13 @@ impl<G: Grain> Ctx<G> {
 /// The turn that passes the result of spawned work to a synchronous `then`.
 fn continuation<G: Grain, R: 'static>(then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static) -> Then {
     Box::new(move |g, ctx, mut result| {
-        then(downcast(g), Ctx::of(ctx), result.take());
+        then(downcast(g), Ctx::of(ctx), take(&mut *result));
         nothing()
     })
+}
+
+fn erased<R: Send + 'static>(result: R) -> Box<AnyValue> {
+    Box::new(Some(result))
 }
 
 fn nothing() -> BoxFuture<'static, ()> {
@@ -85,7 +91,7 @@ fn nothing() -> BoxFuture<'static, ()> {
 }
 
 impl AnyCtx {
-    fn spawn(&self, work: BoxFuture<'static, AnyResult>, then: Then) -> bool {
+    fn spawn(&self, work: BoxFuture<'static, Box<AnyValue>>, then: Then) -> bool {
         let (handle, registration) = AbortHandle::new_pair();
         let Some(ticket) = self.ticket(handle) else { return false };
         let task = async move {
@@ -98,7 +104,7 @@ impl AnyCtx {
         true
     }
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() -> AnyResult + Send>, then: Then) -> bool {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() -> Box<AnyValue> + Send>, then: Then) -> bool {
         let Some(ticket) = self.ticket(AbortHandle::new_pair().0) else { return false };
         let job = Box::new(move || ticket.done(caught_now(work), then));
         self.act.host.deps.spawner.spawn_blocking("grain-blocking-work", job);
@@ -129,7 +135,7 @@ struct Ticket {
 
 impl Ticket {
     /// Queues the result as a turn.
-    fn done(self, result: Result<AnyResult, Panic>, then: Then) {
+    fn done(self, result: Result<Box<AnyValue>, Panic>, then: Then) {
         let result = result.map(|result| -> Work { Box::new(move |g, ctx| then(g, ctx, result)) });
         if let Some(act) = self.act.upgrade() {
             // Queue before the ticket drops: an activation with no work and no queued item may be collected.

@@ -26,7 +26,7 @@ impl Host {
         &self,
         mut found: Option<Arc<Activation>>,
         key: &Key,
-        mut message: Message,
+        mut message: Box<Message>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered> {
@@ -35,7 +35,7 @@ impl Host {
                 Some(act) => act,
                 None => match self.make(key, activate, &message.header) {
                     Ok(act) => act,
-                    Err(not) => return Err(Box::new((not, message))),
+                    Err(not) => return Err((not, message)),
                 },
             };
             match act.push(self, message, poll) {
@@ -44,17 +44,17 @@ impl Host {
                     self.catalog.remove(&act);
                     (found, message) = (self.catalog.find(key), back);
                 }
-                Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
-                Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
+                Err(NotTaken::Lost(back)) => return Err((NotDelivered::Elsewhere, back)),
+                Err(NotTaken::Frozen(back)) => return Err((NotDelivered::Refused(frozen().into()), back)),
                 Err(NotTaken::OverBudget(kind, back)) => {
                     self.meter.overloaded.add(1);
-                    return Err(Box::new((NotDelivered::Refused(*kind), back)));
+                    return Err((NotDelivered::Refused(kind), back));
                 }
                 Err(NotTaken::Full(act, back)) => {
                     self.meter.overloaded.add(1);
                     let what = format!("the mailbox of {} holds {} messages", act.id(), self.options.mailbox);
                     let kind = ErrorKind::Overloaded { retry_after: Duration::from_millis(100), what };
-                    return Err(Box::new((NotDelivered::Refused(kind), back)));
+                    return Err((NotDelivered::Refused(kind.into()), back));
                 }
             }
         }
@@ -73,19 +73,19 @@ impl Host {
         {
             return Err(match activate {
                 Activate::IfPreferred if self.options.has_leases() => NotDelivered::Elsewhere,
-                Activate::IfPreferred | Activate::Yes => NotDelivered::Refused(self.full(room)),
+                Activate::IfPreferred | Activate::Yes => NotDelivered::Refused(self.full(room).into()),
             });
         }
         let worker = match self.options.placement {
             Placement::Pool(workers) => self.pick_worker(workers, key, &header.trail).map(Some),
             _ => self.may_activate(key).map(|()| None),
         };
-        let worker = worker.map_err(NotDelivered::Refused)?;
+        let worker = worker.map_err(|kind| NotDelivered::Refused(kind.into()))?;
         let key = worker.as_ref().unwrap_or(key);
         let made =
             self.me.upgrade().and_then(|me| self.catalog.find_or(key, || Activation::new(key.clone(), me)));
         made.ok_or_else(|| {
-            NotDelivered::Refused(ErrorKind::Unavailable { what: "this runtime has stopped".into() })
+            NotDelivered::Refused(ErrorKind::Unavailable { what: "this runtime has stopped".into() }.into())
         })
     }
 }
@@ -94,7 +94,7 @@ impl Deliver for Host {
     fn deliver(
         &self,
         key: &Key,
-        message: Message,
+        message: Box<Message>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered> {
@@ -105,8 +105,8 @@ impl Deliver for Host {
         self.catalog.prefetch(key);
     }
 
-    fn ask(&self, key: &Key, message: Message, now: BootTime) -> Result<(), Undelivered> {
-        if !self.meter.is_short(message.msg.info.id) {
+    fn ask(&self, key: &Key, message: Box<Message>, now: BootTime) -> Result<(), Undelivered> {
+        if !self.meter.is_short(message.info.id) {
             return self.deliver(key, message, FirstPoll::Apart(now), Activate::IfPreferred);
         }
         let entry = self.catalog.lock(key);
@@ -125,7 +125,7 @@ impl Deliver for Host {
         self.meter.note_if_long(method, self.deps.clock.boottime().since(since));
     }
 
-    fn tell(&self, key: &Key, message: Message) -> Result<(), Undelivered> {
+    fn tell(&self, key: &Key, message: Box<Message>) -> Result<(), Undelivered> {
         self.join_burst(key, message, |found, message| {
             self.deliver_here(found, key, message, FirstPoll::Spawned, Activate::IfPreferred)
         })

@@ -20,10 +20,10 @@ use crate::{
     calling::{
         binding::{Activate, Deliver, NotDelivered},
         header::{Header, Trail, with_entry},
-        message::{FirstPoll, Message, check_chain},
+        message::{FirstPoll, check_chain},
         receipt::Receipt,
         rings::Waits,
-        wait::{Heard, hear, too_late},
+        wait::hear,
         wire_reply::{WireReply, unanswered},
     },
     checks::LeaseStatus,
@@ -54,13 +54,9 @@ pub(crate) fn dispatch(host: Arc<Host>, mut envelope: Envelope) -> BoxFuture<'st
     match accept(&host, &mut envelope, pushed, tx.into(), None, poll) {
         Err((kind, _)) => failed(kind, &grain),
         Ok(()) => Box::pin(async move {
-            match hear(&host.deps, &mut rx, deadline).await {
-                Heard::Answer(outcome) => outcome.map_err(|e| e.at(&grain)),
-                Heard::Nothing => fail(unanswered(), &grain),
-                Heard::Late => match too_late(&mut rx, || host.blocker(&grain.key), pushed) {
-                    Ok(outcome) => outcome.map_err(|e| e.at(&grain)),
-                    Err(kind) => fail(kind, &grain),
-                },
+            match hear(&host.deps, &mut rx, (pushed, deadline), || host.blocker(&grain.key)).await {
+                Ok(outcome) => outcome.map_err(|e| e.at(&grain)),
+                Err(kind) => fail(kind, &grain),
             }
         }),
     }
@@ -132,9 +128,9 @@ fn accept(
     let &mut Envelope { ref target, ref context, request, deadline, one_way, grant, .. } = envelope;
     let weight = Weight::of(args.len());
     let report = |fields| host.deps.commits.drops().note_skipped(host.ty.as_str(), info.name, fields);
-    let msg =
+    let mut message =
         match caught_now(|| skipped::during(|| (host.grain.service.decode)(info.id, args, reply), report)) {
-            Ok(msg) => msg?,
+            Ok(message) => message?,
             Err(panic) => {
                 let why = format!("reading it panicked: {}", panic_message(&*panic.payload));
                 let kind = ErrorKind::BadArgument { why };
@@ -146,18 +142,17 @@ fn accept(
     charge.into_iter().for_each(|charge| trail.keep_charge(charge));
     receipt.into_iter().for_each(|receipt| trail.keep_receipt(receipt));
     let waited = Waited::default();
-    let header = Header { sent, deadline, request, trail, one_way, is_routed: true, waited, weight };
-    host.deliver(&target.key, Message::new(header, msg), poll, Activate::Yes).map_err(|back| {
-        let (why, message) = *back;
+    message.header = Header { sent, deadline, request, trail, one_way, is_routed: true, waited, weight };
+    host.deliver(&target.key, message, poll, Activate::Yes).map_err(|(why, message)| {
         let kind = match why {
             NotDelivered::Elsewhere => ErrorKind::Fenced,
-            NotDelivered::Refused(kind) => kind,
+            NotDelivered::Refused(kind) => *kind,
         };
         if grant.is_some() && matches!(kind, ErrorKind::Moved { .. }) {
             // The node is full, and may hold the lease unused. An activation that finds no room gives it back.
             host.begin(&target.key);
         }
-        message.reject(host.grain.service, kind.clone().into());
+        host.grain.service.reject(message, kind.clone().into());
         (kind, WireReply::nobody())
     })
 }

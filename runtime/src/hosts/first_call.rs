@@ -27,12 +27,12 @@ impl Host {
         &self,
         mut entry: Locked<'_>,
         key: &Key,
-        message: Message,
+        message: Box<Message>,
         now: BootTime,
     ) -> Result<(), Undelivered> {
         let entered = match self.claim_at_once(key, now) {
             ShardClaim::Here(claim) => self.enter(&mut entry, key, claim),
-            ShardClaim::NotHere => return Err(Box::new((NotDelivered::Elsewhere, message))),
+            ShardClaim::NotHere => return Err((NotDelivered::Elsewhere, message)),
             ShardClaim::Undecided => None,
         };
         drop(entry);

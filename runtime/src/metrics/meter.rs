@@ -123,6 +123,8 @@ pub struct Meter {
 pub struct Waited(u32);
 
 impl Waited {
+    pub(crate) const UNTIMED: Self = Self(0);
+
     /// Rounds down to a step.
     #[inline]
     pub fn of(waited: Duration) -> Self {

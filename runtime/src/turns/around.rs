@@ -16,7 +16,7 @@ pub(crate) struct Around {
 
 impl Around {
     /// For a turn that is about to start.
-    #[inline]
+    #[inline(always)]
     pub(super) fn begin(act: &Activation, header: &mut Header, method: &'static str) -> Option<Box<Self>> {
         if header.trail.has_context() { Self::of_context(act, header, method) } else { None }
     }

@@ -111,8 +111,8 @@ impl LentGrain<'_> {
         let report = |fields| act.host.deps.commits.drops().note_skipped(act.host.ty.as_str(), name, fields);
         let outcome =
             match caught_now(|| skipped::during(|| (service.decode)(method, args, reply.into()), report)) {
-                Ok(Ok(mut msg)) => {
-                    self.has_panicked |= exclusive_turn!(ctx, self.g, &mut msg, around.as_deref(), name);
+                Ok(Ok(message)) => {
+                    self.has_panicked |= exclusive_turn(&ctx, self.g, message, around.as_deref()).await;
                     answer.try_recv().map_err(|_| unanswered())
                 }
                 Ok(Err((kind, _))) => Err(kind),

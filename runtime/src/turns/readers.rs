@@ -85,7 +85,7 @@ pub(crate) async fn readers(
 /// The shared messages that may join the running turns: those ahead of the first exclusive message, and re-entrant calls,
 /// which would deadlock behind it. `all` is false after a panic: then only re-entrant calls join, or the running turns
 /// would never end. If the result is empty, `waker` is registered for the next message.
-fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Message> {
+fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Box<Message>> {
     loop {
         let mut taken = take_readers(act, room, all, waker).into_iter();
         if taken.len() == 0 {
@@ -96,7 +96,7 @@ fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Mes
             let now = act.host.deps.clock.boottime();
             match act.lease_status_at(now).admits(now, message.header.deadline) {
                 Ok(()) => {
-                    let info = message.msg.info;
+                    let info = message.info;
                     if act.mark_turn(info.id, &mut message.header, now)
                         && let Some(hooks) = &act.host.hooks
                         && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
@@ -122,14 +122,14 @@ fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Mes
 }
 
 /// Takes the messages that may join; leaves a waker if there are none.
-fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Message> {
-    let shared = |m: &Message| m.msg.info.shared;
+fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Box<Message>> {
+    let shared = |m: &Message| m.info.shared;
     let reentrant =
         |m: &Message| shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key);
     let all = all && !act.flags.has(Flag::System);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();
-        while all && joining.len() < room && returned.front().is_some_and(shared) {
+        while all && joining.len() < room && returned.front().is_some_and(|m| shared(m)) {
             joining.extend(returned.pop_front());
         }
         if all && returned.is_empty() {
@@ -140,7 +140,7 @@ fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) ->
         while at < returned.len() {
             if reentrant(&returned[at]) { joining.extend(returned.remove(at)) } else { at += 1 }
         }
-        if queue.iter().any(reentrant) {
+        if queue.iter().any(|m| reentrant(m)) {
             joining.extend(queue.extract_if(.., |m| reentrant(m)));
         }
         joining

@@ -75,7 +75,7 @@ impl Runs for Activation {
         act: Arc<Activation>,
         spawner: &dyn Spawner,
         grain: Option<Box<dyn AnyGrain>>,
-        first: Option<Message>,
+        first: Option<Box<Message>>,
         poll: FirstPoll<'_>,
     ) {
         if spawner.is_elsewhere() {
@@ -104,7 +104,7 @@ pub(crate) fn start_call(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     g: Box<dyn AnyGrain>,
-    message: Message,
+    message: Box<Message>,
     now: BootTime,
 ) {
     if may_poll_here(spawner) && may_run(&act, &message, now) {
@@ -131,7 +131,7 @@ pub(crate) fn start_created(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     created: Result<Created, String>,
-    message: Message,
+    message: Box<Message>,
 ) {
     poll_here(spawner, act.host.grain.service.name, || {
         first_run(act, Some(message), Progress::Created(created))
@@ -145,7 +145,7 @@ fn start_away(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     grain: Option<Box<dyn AnyGrain>>,
-    first: Option<Message>,
+    first: Option<Box<Message>>,
     poll: FirstPoll<'_>,
 ) {
     let mut all = Some((act, grain, first));
@@ -161,7 +161,7 @@ fn start_here(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     grain: Option<Box<dyn AnyGrain>>,
-    first: Option<Message>,
+    first: Option<Box<Message>>,
     poll: FirstPoll<'_>,
 ) {
     let name = act.host.grain.service.name;
@@ -189,11 +189,11 @@ fn start_apart(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     grain: Option<Box<dyn AnyGrain>>,
-    first: Option<Message>,
+    first: Option<Box<Message>>,
 ) {
     let name = act.host.grain.service.name;
     let (host, was_idle) = (act.host.clone(), grain.is_some());
-    let mut method = first.as_ref().map(|message| message.msg.info.id);
+    let mut method = first.as_ref().map(|message| message.info.id);
     let may_be_long = method.is_some_and(|method| !host.meter.is_short(method));
     let mut run = later(act, grain, first);
     let measured = poll_fn(move |cx| {
@@ -221,7 +221,7 @@ fn start_apart(
 fn later(
     act: Arc<Activation>,
     grain: Option<Box<dyn AnyGrain>>,
-    first: Option<Message>,
+    first: Option<Box<Message>>,
 ) -> BoxFuture<'static, ()> {
     match (grain, first) {
         // A tell takes the general loop instead: more tells usually follow, and no caller waits for it.
@@ -261,23 +261,23 @@ fn poll_here<F: Future<Output = ()> + Send + 'static>(
 fn first_turn(
     act: Arc<Activation>,
     mut g: Box<dyn AnyGrain>,
-    mut message: Message,
+    mut message: Box<Message>,
     now: BootTime,
 ) -> impl Future<Output = ()> + Send {
-    let info = message.msg.info;
+    let info = message.info;
     act.mark_turn(info.id, &mut message.header, now);
     let around = Around::begin(&act, &mut message.header, info.name);
-    let (shared, mut msg) = (info.shared, message.msg);
-    let ctx = AnyCtx::new(act, message.header, shared);
+    let ctx = AnyCtx::new(act, message.header.take(), info.shared);
     async move {
-        let panicked = if shared {
-            let lead = pin!(shared_turn(&ctx, &*g, &mut msg, around, info.name));
+        let panicked = if info.shared {
+            let lead = pin!(shared_turn(&ctx, &*g, message, around, info.name));
             let mut none = Batch::new();
             let turns = pin!(readers(ctx.activation(), &*g, lead, &mut none));
             watching_mailbox(ctx.activation(), turns, || ()).await
         } else {
             let around = around; // It ends with this turn, not with the run.
-            exclusive_turn!(ctx, *g, &mut msg, around.as_deref(), info.name, || ())
+            let turn = exclusive_turn(&ctx, &mut *g, message, around.as_deref());
+            watching_mailbox(ctx.activation(), turn, || ()).await
         };
         let act = ctx.activation();
         if let Some(end) = ended(act, panicked) {
@@ -290,13 +290,13 @@ fn first_turn(
 }
 
 /// Runs an active grain until both queues are empty.
-fn run(act: Arc<Activation>, g: Box<dyn AnyGrain>, first: Option<Message>) -> impl Future<Output = ()> {
+fn run(act: Arc<Activation>, g: Box<dyn AnyGrain>, first: Option<Box<Message>>) -> impl Future<Output = ()> {
     let ctx = AnyCtx::new(act, Header::background(BootTime(0), RequestId(0)), false);
     turns(ctx, g, Batch::from_iter(first), None)
 }
 
 /// Activates the grain, and runs until both queues are empty.
-async fn first_run(act: Arc<Activation>, mut first: Option<Message>, progress: Progress) {
+async fn first_run(act: Arc<Activation>, mut first: Option<Box<Message>>, progress: Progress) {
     let mut return_to_mailbox = || {
         if let Some(message) = first.take() {
             act.return_to_mailbox(&mut [message].into());
@@ -347,7 +347,7 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                 }
             },
             Step::Message => {
-                let method = batch.front().map(|message| message.msg.info.id);
+                let method = batch.front().map(|message| message.info.id);
                 if let Some(stored) = act.commits_before(method) {
                     act.return_to_mailbox(&mut batch);
                     if watching_mailbox(act, stored, || ()).await.is_err() {
@@ -366,7 +366,7 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                     batch.push_front(message);
                     break why_lease_ended(act);
                 }
-                let info = message.msg.info;
+                let info = message.info;
                 if act.mark_turn(info.id, &mut message.header, now)
                     && let Some(hooks) = &act.host.hooks
                     && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
@@ -381,10 +381,10 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                     watching_mailbox(act, pin!(readers(act, &*g, lead, &mut batch)), || ()).await
                 } else {
                     let around = Around::begin(act, &mut message.header, info.name);
-                    ctx.next(message.header);
+                    ctx.next(message.header.take());
                     let act = ctx.activation();
-                    exclusive_turn!(ctx, *g, &mut message.msg, around.as_deref(), info.name, || act
-                        .return_to_mailbox(&mut batch))
+                    let turn = exclusive_turn(&ctx, &mut *g, message, around.as_deref());
+                    watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
                 };
                 if let Some(end) = ended(ctx.activation(), panicked) {
                     break end;

@@ -1,11 +1,6 @@
 //! One turn: its entry check, the grain's method, and what a panic or a failed save makes of it.
 
-use std::{
-    future::poll_fn,
-    pin::{Pin, pin},
-    sync::Arc,
-    task::Poll,
-};
+use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 
 use crate::hooks::End;
 use millet_core::{BootTime, ErrorKind, MethodId};
@@ -18,7 +13,6 @@ use crate::{
         panics::answer_panic,
     },
     calling::{
-        erased::AnyMsg,
         message::{Blocker, Message},
         origin::frozen,
     },
@@ -32,22 +26,23 @@ pub(crate) struct Read {
     pub(super) wakes_a_lane: bool,
 }
 
-pub(crate) async fn read_turn(act: &Arc<Activation>, g: &dyn AnyGrain, mut message: Message) -> Read {
-    let name = message.msg.info.name;
+pub(crate) async fn read_turn(act: &Arc<Activation>, g: &dyn AnyGrain, mut message: Box<Message>) -> Read {
+    let name = message.info.name;
     let around = Around::begin(act, &mut message.header, name);
-    let ctx = AnyCtx::new(act.clone(), message.header, true);
-    shared_turn(&ctx, g, &mut message.msg, around, name).await
+    let ctx = AnyCtx::new(act.clone(), message.header.take(), true);
+    shared_turn(&ctx, g, message, around, name).await
 }
 
 /// Runs a shared turn.
 pub(crate) async fn shared_turn(
     ctx: &AnyCtx,
     g: &dyn AnyGrain,
-    msg: &mut AnyMsg,
+    message: Box<Message>,
     around: Option<Box<Around>>,
     name: &'static str,
 ) -> Read {
-    let mut turn = Caught(pin!(g.read(ctx, msg)));
+    let mut method = g.read(ctx, message);
+    let mut turn = Caught(method.as_mut());
     let ended = match around {
         None => turn.await,
         Some(around) => {
@@ -95,25 +90,17 @@ pub(crate) fn ended(act: &Activation, panicked: bool) -> Option<EndReason> {
     }
 }
 
-/// The body of every exclusive turn; true if it panicked. With `$on_wait` it also looks after the mailbox. A macro, so
-/// that the method's future is built in its caller's: the state of an `async fn` would cost as much as a short method.
-macro_rules! exclusive_turn {
-    ($ctx:expr, $grain:expr, $msg:expr, $around:expr, $name:expr $(, $on_wait:expr)?) => {{
-        let method = std::pin::pin!($grain.write(&$ctx, $msg));
-        let turn = $crate::turns::turn::poll_exclusive(&$ctx, method, $around, $name);
-        $(let turn = $crate::activation::fence::watching_mailbox($ctx.activation(), turn, $on_wait);)?
-        turn.await
-    }};
-}
-pub(super) use exclusive_turn;
-
+/// Runs the method of an exclusive turn; true if it panicked. It is no `async fn`, whose state would cost as much as a
+/// short method.
 #[inline(always)]
-pub(super) fn poll_exclusive(
-    ctx: &AnyCtx,
-    mut method: Pin<&mut (impl Future<Output = ()> + Send)>,
-    around: Option<&Around>,
-    name: &'static str,
+pub(super) fn exclusive_turn<'a>(
+    ctx: &'a AnyCtx,
+    g: &'a mut dyn AnyGrain,
+    message: Box<Message>,
+    around: Option<&'a Around>,
 ) -> impl Future<Output = bool> + Send + Unpin {
+    let name = message.info.name;
+    let mut method = g.write(ctx, message);
     let mut cut_off = (!turn_outlives_caller()).then(|| Box::pin(tokio::time::sleep(ctx.deadline_left())));
     poll_fn(move |cx| {
         let entered = around.map(Around::enter);
@@ -128,23 +115,23 @@ pub(super) fn poll_exclusive(
 }
 
 /// Whether a message that finds its grain idle may start at once, which asks no hook. `now` was read just before.
-#[inline]
+#[inline(always)]
 pub(super) fn may_run(act: &Activation, message: &Message, now: BootTime) -> bool {
     act.flags.is_empty()
         && act.host.hooks.is_none()
         && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
-        && act.commits_before(Some(message.msg.info.id)).is_none()
+        && act.commits_before(Some(message.info.id)).is_none()
 }
 
 /// Answers a message that failed the entry check. Returns the message instead if the activation has ended.
 #[cold]
 pub(super) fn refuse(
     act: &Activation,
-    message: Message,
+    message: Box<Message>,
     why: NotAdmitted,
     last: LastTurn,
     now: BootTime,
-) -> Option<Message> {
+) -> Option<Box<Message>> {
     let kind = match why {
         NotAdmitted::Ended => return Some(message),
         NotAdmitted::Frozen => frozen(),

@@ -9,8 +9,6 @@ use crate::{
     backlog::Weight,
     calling::{
         binding::NotDelivered,
-        erased::AnyMsg,
-        header::Header,
         message::Message,
         origin::{Origin, frozen},
         tell::Source,
@@ -19,26 +17,31 @@ use crate::{
 };
 
 impl AnyRef {
-    /// Sends `msg`, whose arguments keep about `heap_bytes` on the heap.
-    pub(in crate::calling) fn tell(&self, mut msg: AnyMsg, heap_bytes: usize) -> Result<(), PlatformError> {
+    /// Sends a message whose arguments keep about `heap_bytes` on the heap.
+    pub(in crate::calling) fn tell(
+        &self,
+        mut message: Box<Message>,
+        heap_bytes: usize,
+    ) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let (request, deadline, trail) = self.prepare(to, msg.info, now, true)?;
-        let mut header = Header::local(request, now, deadline, trail, true);
+        let (request, deadline, trail) = self.prepare(to, message.info, now, true)?;
+        message.header.fill(request, now, deadline, trail);
+        message.header.one_way = true;
         if let Some(origin) = self.origin.as_ref().filter(|origin| !origin.is_open()) {
             return self
-                .tell_gated(origin, self.envelope(to, &mut msg, &header))
+                .tell_gated(origin, self.envelope(to, &mut message))
                 .map_err(|error| self.tell_refused(to, error));
         }
         let outbox = &self.binding.deps.outbox;
         let has_none_away = || outbox.is_quiet(now) || !outbox.has_line(&to.id(), now);
         let Some(host) = self.binding.host.as_ref().filter(|_| has_none_away()) else {
-            return self.tell_elsewhere(to, msg, header);
+            return self.tell_elsewhere(to, message);
         };
-        header.weight = Weight::of(heap_bytes);
-        host.tell(to.key, Message::new(header, msg)).or_else(|back| match *back {
-            (NotDelivered::Elsewhere, message) => self.tell_elsewhere(to, message.msg, message.header),
-            (NotDelivered::Refused(kind), _) => Err(self.tell_refused(to, kind.into())),
+        message.header.weight = Weight::of(heap_bytes);
+        host.tell(to.key, message).or_else(|(why, message)| match why {
+            NotDelivered::Elsewhere => self.tell_elsewhere(to, message),
+            NotDelivered::Refused(kind) => Err(self.tell_refused(to, (*kind).into())),
         })
     }
 
@@ -58,8 +61,8 @@ impl AnyRef {
 
     /// Sends a tell through the directory.
     #[inline(never)]
-    fn tell_elsewhere(&self, to: Target<'_>, mut msg: AnyMsg, header: Header) -> Result<(), PlatformError> {
-        self.envelope(to, &mut msg, &header)
+    fn tell_elsewhere(&self, to: Target<'_>, mut message: Box<Message>) -> Result<(), PlatformError> {
+        self.envelope(to, &mut message)
             .and_then(|envelope| self.binding.deps.send_away(envelope, Source::Sender))
             .map_err(|kind| self.tell_refused(to, kind.into()))
     }

@@ -1,0 +1,175 @@
+//! Where a caller of this process gets its answer: a channel for one value, whose type only its two ends know.
+//!
+//! It is no `oneshot` of tokio, because all of that is compiled again for each type of result. Here only three short
+//! functions are generic. Waiting, errors and the message that comes back are compiled once.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Waker},
+};
+
+use millet_core::{Outcome, PlatformError};
+use parking_lot::{Mutex, MutexGuard};
+
+use super::{
+    erased::{AnyValue, place, take},
+    message::Message,
+};
+use crate::tasks::note_woken_task;
+
+/// What a caller gets.
+pub(crate) enum Answer {
+    /// The method has returned. [`Receiver::take`] has its result.
+    Value,
+    /// The method's result, in wire form.
+    Encoded(Box<Outcome>),
+    /// The platform has failed the call.
+    Failed(PlatformError),
+    /// The reply was dropped without an answer.
+    Dropped,
+    /// The turn did not start: the caller resends the message through the directory.
+    Back(Box<Message>),
+}
+
+struct Shared<T: ?Sized = AnyValue> {
+    /// The result is in `value`. Most calls end at once, and their callers see that without the lock.
+    has_value: AtomicBool,
+    state: Mutex<State<T>>,
+}
+
+struct State<T: ?Sized = AnyValue> {
+    /// Any answer but [`Answer::Value`].
+    other: Option<Answer>,
+    waker: Option<Waker>,
+    value: T,
+}
+
+/// A channel for a result of type `T`.
+#[inline(always)]
+pub(crate) fn channel<T: Send + 'static>() -> (Sender, Receiver) {
+    let state = Mutex::new(State { other: None, waker: None, value: None::<T> });
+    let shared: Arc<Shared> = Arc::new(Shared { has_value: AtomicBool::new(false), state });
+    (Sender(Some(shared.clone())), Receiver(shared))
+}
+
+/// The end that answers. If it is dropped, the caller hears [`Answer::Dropped`].
+pub(crate) struct Sender(Option<Arc<Shared>>);
+
+impl Sender {
+    /// Sends the result. A caller that has gone away is no error: the turn ran all the same.
+    #[inline(always)]
+    pub(crate) fn send_value<T: 'static>(mut self, value: T) {
+        let Some(shared) = self.0.take() else { return };
+        let mut state = shared.state.lock();
+        *place(&mut state.value) = Some(value);
+        shared.has_value.store(true, Ordering::Release);
+        wake(state);
+    }
+
+    /// Sends any other answer. Only the first counts.
+    pub(crate) fn send(&mut self, answer: Answer) {
+        let Some(shared) = self.0.take() else { return };
+        let mut state = shared.state.lock();
+        state.other = Some(answer);
+        wake(state);
+    }
+}
+
+impl Drop for Sender {
+    #[inline]
+    fn drop(&mut self) {
+        if self.0.is_some() {
+            self.send(Answer::Dropped);
+        }
+    }
+}
+
+#[inline]
+fn wake(mut state: MutexGuard<'_, State>) {
+    let waker = state.waker.take();
+    drop(state);
+    if let Some(waker) = waker {
+        note_woken_task();
+        waker.wake();
+    }
+}
+
+/// The caller's end.
+pub(crate) struct Receiver(Arc<Shared>);
+
+impl Receiver {
+    /// The answer, if it has come.
+    #[inline(always)]
+    pub(crate) fn answer(&self) -> Option<Answer> {
+        if self.0.has_value.load(Ordering::Acquire) { Some(Answer::Value) } else { self.look(None) }
+    }
+
+    /// The answer; or `Pending`, and the task is woken when it comes.
+    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Answer> {
+        self.look(Some(cx.waker())).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    fn look(&self, waker: Option<&Waker>) -> Option<Answer> {
+        let mut state = self.0.state.lock();
+        if self.0.has_value.load(Ordering::Acquire) {
+            return Some(Answer::Value);
+        }
+        if let (None, Some(waker)) = (&state.other, waker) {
+            state.waker = Some(waker.clone());
+        }
+        state.other.take()
+    }
+
+    /// The result, after [`Answer::Value`].
+    #[inline(always)]
+    pub(crate) fn take<T: 'static>(&self) -> T {
+        take(&mut self.0.state.lock().value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use millet_core::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn a_caller_that_waits_is_woken_by_a_value_from_another_thread() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        for n in 0..2_000_u32 {
+            let (sender, receiver) = channel::<u32>();
+            let sending = std::thread::spawn(move || sender.send_value(n));
+            assert!(matches!(runtime.block_on(poll_fn(|cx| receiver.poll(cx))), Answer::Value));
+            assert_eq!(receiver.take::<u32>(), n);
+            sending.join().unwrap();
+        }
+    }
+
+    #[test]
+    fn an_error_is_heard_only_after_it_is_sent() {
+        let (mut sender, receiver) = channel::<u32>();
+        assert!(receiver.answer().is_none());
+        sender.send(Answer::Failed(ErrorKind::Fenced.into()));
+        assert!(matches!(receiver.answer(), Some(Answer::Failed(_))));
+    }
+
+    #[test]
+    fn a_caller_hears_that_its_reply_was_dropped() {
+        let (sender, receiver) = channel::<u32>();
+        drop(sender);
+        assert!(matches!(receiver.answer(), Some(Answer::Dropped)));
+    }
+
+    #[test]
+    fn a_result_that_nobody_takes_is_dropped() {
+        let ((sender, receiver), result) = (channel::<Arc<()>>(), Arc::new(()));
+        drop(receiver);
+        sender.send_value(result.clone());
+        assert_eq!(Arc::strong_count(&result), 1);
+    }
+}
