@@ -66,6 +66,18 @@ impl<T> Table<T> {
     /// The value with this hash that `is_it` accepts.
     #[inline(always)]
     pub fn find(&self, hash: u32, is_it: impl Fn(&T) -> bool) -> Option<&T> {
+        // Nearly every search ends at the first match of its first bucket. Apart from the loops, that needs no spills.
+        let bucket = self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1))?;
+        let alike = slots(|slot| bucket.hashes[slot] == hash);
+        match bucket.values.get(alike.trailing_zeros() as usize) {
+            Some(Some(value)) if is_it(value) => Some(value),
+            None if bucket.passed == 0 => None,
+            _ => self.find_further(hash, is_it),
+        }
+    }
+
+    #[inline(never)]
+    fn find_further(&self, hash: u32, is_it: impl Fn(&T) -> bool) -> Option<&T> {
         self.search(hash, is_it).map(|(.., value)| value)
     }
 

@@ -1,13 +1,13 @@
 //! A grain without its Rust type.
 //!
 //! Everything that runs a grain is compiled once, in this crate. It holds a `Box<dyn AnyGrain>`, and a [`GrainTable`] for
-//! what a type can do without a grain. `grain::erase` implements both for every [`Grain`](crate::Grain), and that is
+//! what a type can do without a grain. `turns::erase` implements both for every [`Grain`](crate::Grain), and that is
 //! about all the code that a user's crate gets for one more grain type.
 
 use std::{any::Any, sync::Arc};
 
 use millet_commit::fields::field::Visitor;
-use millet_core::{BoxFuture, Key};
+use millet_core::{BootTime, BoxFuture, Key};
 
 use super::{any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
 use crate::calling::{message::Message, service::ServiceTable};
@@ -24,6 +24,13 @@ pub(crate) type Fire =
 pub(crate) trait AnyGrain: Any + Send + Sync {
     fn write<'a>(&'a mut self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
     fn read<'a>(&'a self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
+    /// The run of an exclusive turn that finds the grain idle. Its future holds the method's, which saves an allocation.
+    fn run_alone(
+        self: Box<Self>,
+        ctx: AnyCtx,
+        message: Box<Message>,
+        began: BootTime,
+    ) -> BoxFuture<'static, ()>;
     fn persist(&mut self, see: Visitor<'_>);
     /// Whether a turn that ends now has something to save or to arm.
     fn is_dirty(&mut self) -> bool;

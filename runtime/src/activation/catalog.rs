@@ -59,7 +59,7 @@ impl Locked<'_> {
     }
 
     /// Adds the activation of a key that has none.
-    #[inline]
+    #[inline(always)]
     fn insert(&mut self, act: Activation) -> Arc<Activation> {
         let act = Arc::new(act);
         self.table.insert(self.hash, act.clone());

@@ -37,7 +37,7 @@ impl Activation {
 
     /// The commits of transactions that have released the grain early, if this turn must wait for them. Unless the grain
     /// is hot, only further transactions see what is not stored: other turns may act outside of Millet.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn commits_before(
         &self,
         method: Option<MethodId>,

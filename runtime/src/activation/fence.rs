@@ -36,7 +36,7 @@ impl Activation {
     }
 
     /// As `lease_status`; `now` was read just before.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn lease_status_at(&self, now: BootTime) -> LeaseStatus {
         let Some(lease) = self.lease.get() else { return LeaseStatus::Ended };
         LeaseStatus::of(&lease.session, self.flags.has(Flag::Revoked), now, || {

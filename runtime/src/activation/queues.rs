@@ -170,7 +170,7 @@ impl Activation {
     }
 
     /// After a run's first turn: puts the grain back, or returns it if there is more to do.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn rest(&self, grain: Box<dyn AnyGrain>) -> Option<Box<dyn AnyGrain>> {
         let inner = self.inner.lock();
         if !self.flags.is_empty() || inner.cold.as_ref().is_some_and(|cold| cold.has_messages()) {
@@ -184,7 +184,10 @@ impl Activation {
     #[inline(always)]
     fn put_back(mut inner: MutexGuard<'_, Inner>, grain: Box<dyn AnyGrain>) {
         let old_waker = if inner.cold.is_some() { inner.shrink() } else { None };
-        inner.grain = Some(grain);
+        // The run had the grain, so the place is empty. An assignment would call its drop code.
+        let empty = inner.grain.replace(grain);
+        debug_assert!(empty.is_none(), "an activation has one grain");
+        std::mem::forget(empty);
         inner.go(Event::Emptied);
         drop(inner);
         drop(old_waker);

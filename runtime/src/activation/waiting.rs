@@ -86,7 +86,7 @@ impl Activation {
         };
         let Some((request, chain)) = rings::search(deps, self.id(), waits).await else { return };
         let (calls, why) = (
-            self.take_where(&|header| header.request == request && !header.one_way),
+            self.take_where(&|header| { header.request } == request && !header.one_way),
             ErrorKind::CallCycle { chain: chain.clone() },
         );
         if !calls.is_empty()

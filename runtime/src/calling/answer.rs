@@ -1,9 +1,10 @@
 //! Where a caller of this process gets its answer: a channel for one value, whose type only its two ends know.
 //!
-//! It is no `oneshot` of tokio, because all of that is compiled again for each type of result. Here only three short
+//! It is no `oneshot` of tokio, because all of that is compiled again for each type of result. Here only a few short
 //! functions are generic. Waiting, errors and the message that comes back are compiled once.
 
 use std::{
+    any::Any,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -12,12 +13,9 @@ use std::{
 };
 
 use millet_core::{Outcome, PlatformError};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
-use super::{
-    erased::{AnyValue, place, take},
-    message::Message,
-};
+use super::{erased::wrong_type, message::Message};
 use crate::tasks::note_woken_task;
 
 /// What a caller gets.
@@ -34,13 +32,14 @@ pub(crate) enum Answer {
     Back(Box<Message>),
 }
 
-struct Shared<T: ?Sized = AnyValue> {
+/// The caller's end. Waiting needs no type, and takes a `&Receiver`.
+pub(crate) struct Receiver<T: ?Sized = dyn Send> {
     /// The result is in `value`. Most calls end at once, and their callers see that without the lock.
     has_value: AtomicBool,
     state: Mutex<State<T>>,
 }
 
-struct State<T: ?Sized = AnyValue> {
+struct State<T: ?Sized = dyn Send> {
     /// Any answer but [`Answer::Value`].
     other: Option<Answer>,
     waker: Option<Waker>,
@@ -49,32 +48,48 @@ struct State<T: ?Sized = AnyValue> {
 
 /// A channel for a result of type `T`.
 #[inline(always)]
-pub(crate) fn channel<T: Send + 'static>() -> (Sender, Receiver) {
+pub(crate) fn channel<T: Send + 'static>() -> (Sender, Arc<Receiver<Option<T>>>) {
     let state = Mutex::new(State { other: None, waker: None, value: None::<T> });
-    let shared: Arc<Shared> = Arc::new(Shared { has_value: AtomicBool::new(false), state });
-    (Sender(Some(shared.clone())), Receiver(shared))
+    let shared = Arc::new(Receiver { has_value: AtomicBool::new(false), state });
+    (Sender(Some(shared.clone())), shared)
 }
 
 /// The end that answers. If it is dropped, the caller hears [`Answer::Dropped`].
-pub(crate) struct Sender(Option<Arc<Shared>>);
+pub(crate) struct Sender(Option<Arc<dyn AnyReceiver>>);
+
+/// A [`Receiver`] that can get its type back.
+trait AnyReceiver: Any + Send + Sync {
+    fn untyped(&self) -> &Receiver;
+}
+
+impl<T: Send + 'static> AnyReceiver for Receiver<Option<T>> {
+    fn untyped(&self) -> &Receiver {
+        self
+    }
+}
 
 impl Sender {
     /// Sends the result. A caller that has gone away is no error: the turn ran all the same.
     #[inline(always)]
     pub(crate) fn send_value<T: 'static>(mut self, value: T) {
         let Some(shared) = self.0.take() else { return };
-        let mut state = shared.state.lock();
-        *place(&mut state.value) = Some(value);
-        shared.has_value.store(true, Ordering::Release);
-        wake(state);
+        let Some(receiver) = <dyn Any>::downcast_ref::<Receiver<Option<T>>>(&*shared) else { wrong_type() };
+        let mut state = receiver.state.lock();
+        state.value = Some(value);
+        receiver.has_value.store(true, Ordering::Release);
+        let waker = state.waker.take();
+        drop(state);
+        wake(waker);
     }
 
     /// Sends any other answer. Only the first counts.
     pub(crate) fn send(&mut self, answer: Answer) {
         let Some(shared) = self.0.take() else { return };
-        let mut state = shared.state.lock();
+        let mut state = shared.untyped().state.lock();
         state.other = Some(answer);
-        wake(state);
+        let waker = state.waker.take();
+        drop(state);
+        wake(waker);
     }
 }
 
@@ -87,24 +102,19 @@ impl Drop for Sender {
     }
 }
 
-#[inline]
-fn wake(mut state: MutexGuard<'_, State>) {
-    let waker = state.waker.take();
-    drop(state);
+#[inline(always)]
+fn wake(waker: Option<Waker>) {
     if let Some(waker) = waker {
         note_woken_task();
         waker.wake();
     }
 }
 
-/// The caller's end.
-pub(crate) struct Receiver(Arc<Shared>);
-
 impl Receiver {
     /// The answer, if it has come.
     #[inline(always)]
     pub(crate) fn answer(&self) -> Option<Answer> {
-        if self.0.has_value.load(Ordering::Acquire) { Some(Answer::Value) } else { self.look(None) }
+        if self.has_value.load(Ordering::Acquire) { Some(Answer::Value) } else { self.look(None) }
     }
 
     /// The answer; or `Pending`, and the task is woken when it comes.
@@ -113,8 +123,8 @@ impl Receiver {
     }
 
     fn look(&self, waker: Option<&Waker>) -> Option<Answer> {
-        let mut state = self.0.state.lock();
-        if self.0.has_value.load(Ordering::Acquire) {
+        let mut state = self.state.lock();
+        if self.has_value.load(Ordering::Acquire) {
             return Some(Answer::Value);
         }
         if let (None, Some(waker)) = (&state.other, waker) {
@@ -122,11 +132,14 @@ impl Receiver {
         }
         state.other.take()
     }
+}
 
+impl<T> Receiver<Option<T>> {
     /// The result, after [`Answer::Value`].
     #[inline(always)]
-    pub(crate) fn take<T: 'static>(&self) -> T {
-        take(&mut self.0.state.lock().value)
+    pub(crate) fn take(&self) -> T {
+        let Some(value) = self.state.lock().value.take() else { wrong_type() };
+        value
     }
 }
 
@@ -144,8 +157,11 @@ mod tests {
         for n in 0..2_000_u32 {
             let (sender, receiver) = channel::<u32>();
             let sending = std::thread::spawn(move || sender.send_value(n));
-            assert!(matches!(runtime.block_on(poll_fn(|cx| receiver.poll(cx))), Answer::Value));
-            assert_eq!(receiver.take::<u32>(), n);
+            assert!(matches!(
+                runtime.block_on(poll_fn(|cx| <Receiver>::poll(&*receiver, cx))),
+                Answer::Value
+            ));
+            assert_eq!(receiver.take(), n);
             sending.join().unwrap();
         }
     }
@@ -153,16 +169,16 @@ mod tests {
     #[test]
     fn an_error_is_heard_only_after_it_is_sent() {
         let (mut sender, receiver) = channel::<u32>();
-        assert!(receiver.answer().is_none());
+        assert!(<Receiver>::answer(&*receiver).is_none());
         sender.send(Answer::Failed(ErrorKind::Fenced.into()));
-        assert!(matches!(receiver.answer(), Some(Answer::Failed(_))));
+        assert!(matches!(<Receiver>::answer(&*receiver), Some(Answer::Failed(_))));
     }
 
     #[test]
     fn a_caller_hears_that_its_reply_was_dropped() {
         let (sender, receiver) = channel::<u32>();
         drop(sender);
-        assert!(matches!(receiver.answer(), Some(Answer::Dropped)));
+        assert!(matches!(<Receiver>::answer(&*receiver), Some(Answer::Dropped)));
     }
 
     #[test]

@@ -31,7 +31,8 @@ pub(crate) struct AnyRef {
     /// The grain's key, or why there can be no such grain.
     key: Result<Key, PlatformError>,
     origin: Option<Arc<Origin>>,
-    limit: Duration,
+    /// How long a call may take. A `Duration` would be converted for every call.
+    limit_ns: u64,
     /// No turn runs on the caller's stack.
     is_apart: bool,
     has_retries: bool,
@@ -53,7 +54,7 @@ impl AnyRef {
             binding,
             key,
             origin,
-            limit: limits::DEFAULT_DEADLINE,
+            limit_ns: nanos(limits::DEFAULT_DEADLINE),
             is_apart: false,
             has_retries: false,
             context: Vec::new(),
@@ -66,7 +67,7 @@ impl AnyRef {
     }
 
     pub(super) fn with_deadline(self, limit: Duration) -> Self {
-        Self { limit: limit.min(limits::MAX_DEADLINE), ..self }
+        Self { limit_ns: nanos(limit.min(limits::MAX_DEADLINE)), ..self }
     }
 
     pub(super) fn with_retries(&self) -> Self {
@@ -99,8 +100,8 @@ impl AnyRef {
     /// A reference that has the turn's deadline, and nothing else of it.
     pub(super) fn for_node(&self) -> Self {
         let until = self.origin.as_ref().map_or(BootTime::NEVER, |origin| origin.deadline);
-        let limit = until.since(self.binding.deps.clock.boottime()).min(self.limit);
-        Self { origin: None, limit, is_apart: true, ..self.clone() }
+        let limit_ns = nanos(until.since(self.binding.deps.clock.boottime())).min(self.limit_ns);
+        Self { origin: None, limit_ns, is_apart: true, ..self.clone() }
     }
 
     pub(super) fn key(&self) -> Result<&Key, PlatformError> {
@@ -143,7 +144,9 @@ impl AnyRef {
         let request = match &self.origin {
             Some(origin) => origin.next_request((to.ty, to.key, method.id), method.shared, &mut trail, now),
             None => {
-                if self.binding.service.marks_of(method.id).once == Some(OnceMark::ByRequest) {
+                let service = self.binding.service;
+                if !service.marks.is_empty() && service.marks_of(method.id).once == Some(OnceMark::ByRequest)
+                {
                     self.binding.deps.commits.note_fresh_id(method.name);
                 }
                 self.binding.deps.fresh_request()
@@ -151,7 +154,7 @@ impl AnyRef {
         };
         // Nobody waits for a tell, so it has a deadline of its own.
         let inherited = self.origin.as_ref().filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
-        let deadline = now.after(self.limit).min(inherited);
+        let deadline = BootTime(now.0.saturating_add(self.limit_ns)).min(inherited);
         // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
         if deadline <= now && !one_way {
             return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
@@ -206,6 +209,11 @@ impl AnyRef {
             context: header.trail.wire_context(),
         })
     }
+}
+
+#[inline(always)]
+fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Why a reference names no grain.

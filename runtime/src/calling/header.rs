@@ -162,6 +162,8 @@ impl Trail {
 }
 
 /// The metadata of a message.
+// The id would align messages and runs to 16 bytes. mimalloc takes its slow path for those at many sizes.
+#[repr(Rust, packed(8))]
 pub(crate) struct Header {
     /// When the message was sent on this node, or arrived from the wire.
     pub(crate) sent: BootTime,
@@ -192,7 +194,7 @@ impl Header {
     /// Moves it out of its message.
     #[inline(always)]
     pub(crate) fn take(&mut self) -> Self {
-        Self { trail: std::mem::take(&mut self.trail), ..*self }
+        std::mem::replace(self, Self::BLANK)
     }
 
     pub(crate) fn is_call(&self) -> bool {

@@ -23,7 +23,11 @@ impl Message {
     /// A message whose header is still to be filled in.
     #[inline(always)]
     pub(crate) fn new<T: Send + 'static>(info: &'static MethodInfo, msg: T) -> Box<Self> {
-        Box::new(Message { header: Header::BLANK, info, take_reply: None, msg: Some(msg) })
+        // Allocated first, so that it is built in its place and not copied there.
+        let place = Box::new_uninit();
+        let message =
+            Box::write(place, Message { header: Header::BLANK, info, take_reply: None, msg: Some(msg) });
+        message as _
     }
 
     /// The bytes that it takes while it waits.

@@ -85,7 +85,7 @@ impl<S: Hosted> GrainRef<S> {
             message.take_reply = Some(take_reply::<M>);
             (answer, message)
         };
-        let ended = self.any.call(&M::TABLE.facts, message, &answer).await;
+        let ended = self.any.call(&M::TABLE.facts, message, &*answer).await;
         self.any.result(M::TABLE, ended, &answer)
     }
 

@@ -90,7 +90,7 @@ impl AnyReply {
     }
 
     /// Sends what `method` has returned.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn send<T: Send + 'static, E: Send + 'static>(
         self,
         method: &MethodTable<T, E>,

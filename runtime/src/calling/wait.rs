@@ -40,15 +40,18 @@ impl<T> Channel for oneshot::Receiver<T> {
     }
 }
 
-impl Channel for &answer::Receiver {
+/// The channel of a reference's call.
+pub(super) struct Local<'a>(pub(super) &'a answer::Receiver);
+
+impl Channel for Local<'_> {
     type Answer = Answer;
 
     fn try_hear(&mut self) -> Option<Result<Answer, ErrorKind>> {
-        self.answer().map(Ok)
+        self.0.answer().map(Ok)
     }
 
     fn poll_hear(&mut self, cx: &mut Context<'_>) -> Poll<Result<Answer, ErrorKind>> {
-        self.poll(cx).map(Ok)
+        self.0.poll(cx).map(Ok)
     }
 }
 

@@ -63,7 +63,7 @@ impl<G: Grain> Ctx<G> {
     /// `any` is the context of a grain of type `G`.
     #[ref_cast_custom]
     #[inline(always)]
-    pub(super) fn of(any: &AnyCtx) -> &Self;
+    pub(crate) fn of(any: &AnyCtx) -> &Self;
 
     /// Notes an effect that a transaction could not take back, and refuses it in one (T8).
     #[doc(hidden)]

@@ -1,13 +1,11 @@
 //! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`), how to `complete` a turn
 //! and its `ending`,
 //! its `send`s and early `save`s, what it can `spawn`, the handle of a `timer`, `method_timer`s, and the `exclusive` wrapper.
-//! `erase` hides a grain's type from the rest of the runtime.
 
 mod complete;
 pub(crate) mod create;
 pub(crate) mod ctx;
 pub(crate) mod ending;
-mod erase;
 pub(crate) mod exclusive;
 mod key;
 pub(crate) mod method_timer;

@@ -1,6 +1,7 @@
 //! What a turn starts beside itself: spawned work, and timers that run a closure. Both come back as exclusive turns.
 
 use std::{
+    any::Any,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -8,7 +9,7 @@ use std::{
 use futures::future::{AbortHandle, Abortable};
 use millet_core::BoxFuture;
 
-use super::{erase::downcast, timer::TimerHandle};
+use super::timer::TimerHandle;
 use crate::{
     Ctx, Grain,
     activation::{
@@ -18,7 +19,7 @@ use crate::{
         cold::System,
         flags::Flag,
     },
-    calling::erased::{AnyValue, take},
+    calling::erased::{AnyValue, take, wrong_type},
     tasks::note_woken_task,
     unwind::{Panic, caught, caught_now},
 };
@@ -80,6 +81,14 @@ fn continuation<G: Grain, R: 'static>(then: impl FnOnce(&mut G, &Ctx<G>, R) + Se
         then(downcast(g), Ctx::of(ctx), take(&mut *result));
         nothing()
     })
+}
+
+/// The grain for a closure that one of its own turns has left.
+fn downcast<G: Grain>(grain: &mut dyn AnyGrain) -> &mut G {
+    match (grain as &mut dyn Any).downcast_mut() {
+        Some(grain) => grain,
+        None => wrong_type(),
+    }
 }
 
 fn erased<R: Send + 'static>(result: R) -> Box<AnyValue> {

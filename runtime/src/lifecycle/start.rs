@@ -169,7 +169,7 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
 }
 
 /// Creates the grain of an activation that has its lease.
-#[inline]
+#[inline(always)]
 pub(crate) fn create_checked(act: &Activation) -> Result<Created, String> {
     let (mut grain, declared) = create(&act.key, &act.host)?;
     let checked = caught_now(|| {
@@ -186,7 +186,7 @@ pub(crate) fn create_checked(act: &Activation) -> Result<Created, String> {
 }
 
 /// Creates a grain with its declared states, none of them loaded.
-#[inline]
+#[inline(always)]
 pub(crate) fn create(key: &Key, host: &Host) -> Result<Made, String> {
     let made = caught_now(|| (host.grain.create)(key, host));
     made.map_err(|panic| match panic.payload.downcast::<CannotCreate>() {

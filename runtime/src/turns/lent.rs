@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::{
     around::Around,
-    turn::{ended, exclusive_turn, may_start},
+    turn::{ExclusiveTurn, ended, may_start, write},
 };
 use crate::{
     EndReason,
@@ -112,7 +112,9 @@ impl LentGrain<'_> {
         let outcome =
             match caught_now(|| skipped::during(|| (service.decode)(method, args, reply.into()), report)) {
                 Ok(Ok(message)) => {
-                    self.has_panicked |= exclusive_turn(&ctx, self.g, message, around.as_deref()).await;
+                    let (ctx, mut method) = (&ctx, write(&ctx, self.g, message));
+                    self.has_panicked |=
+                        ExclusiveTurn { ctx, method: method.as_mut(), around: around.as_deref(), name }.await;
                     answer.try_recv().map_err(|_| unanswered())
                 }
                 Ok(Err((kind, _))) => Err(kind),

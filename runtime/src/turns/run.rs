@@ -24,7 +24,8 @@
 //! | the grain is busy | no new run: `turns` takes the message | `tell`, `overload` |
 //!
 //! `later` picks `first_turn` for a call, `first_run` without a grain, else `run`. Further turns run in `turns`.
-//! A single call skips that loop. Both run the bodies of `turn`.
+//! A single call skips that loop. Both run the bodies of `turn`. For a plain exclusive turn, `first_turn` takes the grain's
+//! own `run_alone`.
 
 use std::{
     future::poll_fn,
@@ -41,7 +42,7 @@ use super::{
     readers::readers,
     schedule::{LastTurn, Schedule, Step},
     system_queue::{system_queue, timer_turn},
-    turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
+    turn::{ExclusiveTurn, ended, may_run, read_turn, refuse, shared_turn, write},
 };
 use crate::{
     EndReason,
@@ -57,6 +58,7 @@ use crate::{
         header::Header,
         message::{FirstPoll, Message},
     },
+    checks::turn_outlives_caller,
     lifecycle::{
         end, start,
         start::{Created, Progress},
@@ -108,12 +110,7 @@ pub(crate) fn start_call(
     now: BootTime,
 ) {
     if may_poll_here(spawner) && may_run(&act, &message, now) {
-        poll_here(
-            spawner,
-            act.host.grain.service.name,
-            #[inline(always)]
-            || first_turn(act, g, message, now),
-        );
+        poll_here(spawner, act.host.grain.service.name, first_turn(act, g, message, now));
     } else {
         Activation::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
     }
@@ -133,9 +130,8 @@ pub(crate) fn start_created(
     created: Result<Created, String>,
     message: Box<Message>,
 ) {
-    poll_here(spawner, act.host.grain.service.name, || {
-        first_run(act, Some(message), Progress::Created(created))
-    });
+    let name = act.host.grain.service.name;
+    poll_here(spawner, name, boxed(|| first_run(act, Some(message), Progress::Created(created))));
 }
 
 /// Starts a run from a foreign thread. Enters the node's tokio runtime, so that the turn's timers do not end with the
@@ -176,10 +172,12 @@ fn start_here(
     };
     match (grain, first) {
         (Some(g), Some(message)) if may_run(&act, &message, now) => {
-            poll_here(spawner, name, || first_turn(act, g, message, now));
+            poll_here(spawner, name, first_turn(act, g, message, now));
         }
-        (Some(g), first) => poll_here(spawner, name, || run(act, g, first)),
-        (None, first) => poll_here(spawner, name, || first_run(act, first, Progress::Unclaimed(Some(now)))),
+        (Some(g), first) => poll_here(spawner, name, boxed(|| run(act, g, first))),
+        (None, first) => {
+            poll_here(spawner, name, boxed(|| first_run(act, first, Progress::Unclaimed(Some(now)))))
+        }
     }
 }
 
@@ -237,15 +235,16 @@ fn later(
     }
 }
 
+/// Allocates first, so that the future is built in its place and not copied there.
+#[inline(always)]
+fn boxed<F: Future<Output = ()> + Send + 'static>(run: impl FnOnce() -> F) -> BoxFuture<'static, ()> {
+    let run: Box<F> = Box::write(Box::new_uninit(), run());
+    Box::into_pin(run)
+}
+
 /// Gives a run its first poll on this stack, and spawns it if it is pending.
 #[inline(always)]
-fn poll_here<F: Future<Output = ()> + Send + 'static>(
-    spawner: &dyn Spawner,
-    name: &'static str,
-    run: impl FnOnce() -> F,
-) {
-    // Allocated first, so that the future is built in its place and not copied there.
-    let mut run = Box::into_pin(Box::write(Box::new_uninit(), run()));
+fn poll_here(spawner: &dyn Spawner, name: &'static str, mut run: BoxFuture<'static, ()>) {
     let depth = DEPTH.replace(DEPTH.get() + 1);
     let polled = run.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     DEPTH.set(depth);
@@ -263,29 +262,59 @@ fn first_turn(
     mut g: Box<dyn AnyGrain>,
     mut message: Box<Message>,
     now: BootTime,
-) -> impl Future<Output = ()> + Send {
+) -> BoxFuture<'static, ()> {
     let info = message.info;
     act.mark_turn(info.id, &mut message.header, now);
     let around = Around::begin(&act, &mut message.header, info.name);
     let ctx = AnyCtx::new(act, message.header.take(), info.shared);
-    async move {
-        let panicked = if info.shared {
+    if !info.shared && around.is_none() && turn_outlives_caller() {
+        return g.run_alone(ctx, message, now);
+    }
+    boxed(|| async move {
+        let act = ctx.activation();
+        let has_panicked = if info.shared {
             let lead = pin!(shared_turn(&ctx, &*g, message, around, info.name));
-            let mut none = Batch::new();
-            let turns = pin!(readers(ctx.activation(), &*g, lead, &mut none));
-            watching_mailbox(ctx.activation(), turns, || ()).await
+            watching_mailbox(act, pin!(readers(act, &*g, lead, &mut Batch::new())), || ()).await
         } else {
             let around = around; // It ends with this turn, not with the run.
-            let turn = exclusive_turn(&ctx, &mut *g, message, around.as_deref());
-            watching_mailbox(ctx.activation(), turn, || ()).await
+            let mut method = write(&ctx, &mut *g, message);
+            let turn = ExclusiveTurn {
+                ctx: &ctx,
+                method: method.as_mut(),
+                around: around.as_deref(),
+                name: info.name,
+            };
+            watching_mailbox(act, turn, || ()).await
         };
-        let act = ctx.activation();
-        if let Some(end) = ended(act, panicked) {
-            return Box::pin(end::deactivate(act, g, end)).await;
+        if let Some(rest) = after_first_turn(ctx, g, has_panicked, (info.name, now)) {
+            rest.await;
         }
-        if let Some(g) = act.rest(g) {
-            Box::pin(turns(ctx, g, Batch::new(), Some((info.name, now)))).await;
-        }
+    })
+}
+
+/// Puts the grain back after a run's first turn, or returns the rest of the run.
+#[inline]
+pub(super) fn after_first_turn(
+    ctx: AnyCtx,
+    g: Box<dyn AnyGrain>,
+    has_panicked: bool,
+    turn: (&'static str, BootTime),
+) -> Option<BoxFuture<'static, ()>> {
+    let end = ended(ctx.activation(), has_panicked);
+    let g = if end.is_some() { g } else { ctx.activation().rest(g)? };
+    Some(rest_of_run(ctx, g, end, turn))
+}
+
+#[inline(never)]
+fn rest_of_run(
+    ctx: AnyCtx,
+    g: Box<dyn AnyGrain>,
+    end: Option<EndReason>,
+    turn: (&'static str, BootTime),
+) -> BoxFuture<'static, ()> {
+    match end {
+        Some(end) => Box::pin(async move { end::deactivate(ctx.activation(), g, end).await }),
+        None => Box::pin(turns(ctx, g, Batch::new(), Some(turn))),
     }
 }
 
@@ -347,8 +376,9 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                 }
             },
             Step::Message => {
-                let method = batch.front().map(|message| message.info.id);
-                if let Some(stored) = act.commits_before(method) {
+                let Some(mut message) = batch.pop_front() else { continue };
+                if let Some(stored) = act.commits_before(Some(message.info.id)) {
+                    batch.push_front(message);
                     act.return_to_mailbox(&mut batch);
                     if watching_mailbox(act, stored, || ()).await.is_err() {
                         break EndReason::SaveFailed;
@@ -356,7 +386,6 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                     schedule.waited();
                     continue;
                 }
-                let Some(mut message) = batch.pop_front() else { continue };
                 act.note_taken(batch.len());
                 let now = act.host.deps.clock.boottime();
                 if let Err(why) = act.lease_status_at(now).admits(now, message.header.deadline) {
@@ -383,7 +412,13 @@ async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last
                     let around = Around::begin(act, &mut message.header, info.name);
                     ctx.next(message.header.take());
                     let act = ctx.activation();
-                    let turn = exclusive_turn(&ctx, &mut *g, message, around.as_deref());
+                    let mut method = write(&ctx, &mut *g, message);
+                    let turn = ExclusiveTurn {
+                        ctx: &ctx,
+                        method: method.as_mut(),
+                        around: around.as_deref(),
+                        name: info.name,
+                    };
                     watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
                 };
                 if let Some(end) = ended(ctx.activation(), panicked) {

@@ -1,15 +1,25 @@
 //! One turn: its entry check, the grain's method, and what a panic or a failed save makes of it.
 
-use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
 
 use crate::hooks::End;
-use millet_core::{BootTime, ErrorKind, MethodId};
+use futures::FutureExt as _;
+use millet_core::{BootTime, BoxFuture, ErrorKind, MethodId};
 
 use super::{around::Around, schedule::LastTurn};
 use crate::{
     EndReason,
     activation::{
-        Activation, any_ctx::AnyCtx, any_grain::AnyGrain, fence::why_lease_ended, flags::Flag,
+        Activation,
+        any_ctx::AnyCtx,
+        any_grain::AnyGrain,
+        fence::{watching_mailbox, why_lease_ended},
+        flags::Flag,
         panics::answer_panic,
     },
     calling::{
@@ -79,6 +89,7 @@ fn note_panic(ctx: &AnyCtx, panic: Panic, name: &'static str) {
 }
 
 /// After a turn: why the activation is over, if it is.
+#[inline]
 pub(crate) fn ended(act: &Activation, panicked: bool) -> Option<EndReason> {
     act.between_turns();
     if panicked {
@@ -90,28 +101,58 @@ pub(crate) fn ended(act: &Activation, panicked: bool) -> Option<EndReason> {
     }
 }
 
-/// Runs the method of an exclusive turn; true if it panicked. It is no `async fn`, whose state would cost as much as a
-/// short method.
+/// Starts the method of an exclusive turn, for an [`ExclusiveTurn`] to poll.
 #[inline(always)]
-pub(super) fn exclusive_turn<'a>(
+pub(super) fn write<'a>(
     ctx: &'a AnyCtx,
     g: &'a mut dyn AnyGrain,
     message: Box<Message>,
-    around: Option<&'a Around>,
-) -> impl Future<Output = bool> + Send + Unpin {
-    let name = message.info.name;
-    let mut method = g.write(ctx, message);
-    let mut cut_off = (!turn_outlives_caller()).then(|| Box::pin(tokio::time::sleep(ctx.deadline_left())));
-    poll_fn(move |cx| {
-        let entered = around.map(Around::enter);
-        let polled = Pin::new(&mut Caught(method.as_mut())).poll(cx);
-        drop(entered);
-        match (polled, &mut cut_off) {
-            (Poll::Ready(ended), _) => Poll::Ready(has_panicked(ctx, ended, name)),
-            (Poll::Pending, Some(cut_off)) => cut_off.as_mut().poll(cx).map(|()| false),
-            (Poll::Pending, None) => Poll::Pending,
-        }
-    })
+) -> BoxFuture<'a, ()> {
+    let method = g.write(ctx, message);
+    if turn_outlives_caller() {
+        method
+    } else {
+        Box::pin(tokio::time::timeout(ctx.deadline_left(), method).map(drop))
+    }
+}
+
+/// Polls the method of an exclusive turn; true if it has panicked. It is no `async fn`, whose state would cost as much as
+/// a short method.
+pub(super) struct ExclusiveTurn<'a> {
+    pub(super) ctx: &'a AnyCtx,
+    pub(super) method: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
+    pub(super) around: Option<&'a Around>,
+    pub(super) name: &'static str,
+}
+
+impl<'a> ExclusiveTurn<'a> {
+    /// The only turn of its run so far, with nothing around it. It looks after the mailbox while it waits.
+    #[inline(always)]
+    pub(super) fn alone(
+        ctx: &'a AnyCtx,
+        method: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
+        name: &'static str,
+    ) -> impl Future<Output = bool> + Send {
+        watching_mailbox(ctx.activation(), Self { ctx, method, around: None, name }, || ())
+    }
+}
+
+impl Future for ExclusiveTurn<'_> {
+    type Output = bool;
+
+    #[inline(always)]
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<bool> {
+        let around = self.around;
+        let mut method = Caught(self.method.as_mut());
+        let polled = match around {
+            None => Pin::new(&mut method).poll(cx),
+            Some(around) => {
+                let _entered = around.enter();
+                Pin::new(&mut method).poll(cx)
+            }
+        };
+        polled.map(|ended| has_panicked(self.ctx, ended, self.name))
+    }
 }
 
 /// Whether a message that finds its grain idle may start at once, which asks no hook. `now` was read just before.

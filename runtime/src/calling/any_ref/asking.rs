@@ -16,7 +16,7 @@ use crate::calling::{
     message::{FirstPoll, Message},
     origin::Gate,
     retrying,
-    wait::hear,
+    wait::{Local, hear},
     wire_reply::unanswered,
 };
 
@@ -57,19 +57,22 @@ impl Call<'_> {
 impl Future for Call<'_> {
     type Output = Ended;
 
+    #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Ended> {
         match &mut *self {
-            Self::Answered => {
-                // A call that is answered on its caller's stack never waits. A loop of such calls would starve its
-                // thread's other tasks, including timers and the session probe (R26). Yield only after delivery, or a
-                // later tell could overtake the call.
-                ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
-                Poll::Ready(Ended::Value)
-            }
+            Self::Answered => poll_budget(cx).map(|()| Ended::Value),
             Self::Waits(ended) => ended.as_mut().poll(cx),
             Self::Away(outcome) => outcome.as_mut().poll(cx).map(Ended::Encoded),
         }
     }
+}
+
+/// A call that is answered on its caller's stack never waits. A loop of such calls would starve its thread's other tasks,
+/// including timers and the session probe (R26). Yield only after delivery, or a later tell could overtake the call.
+#[inline]
+fn poll_budget(cx: &mut Context<'_>) -> Poll<()> {
+    ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
+    Poll::Ready(())
 }
 
 impl AnyRef {
@@ -108,7 +111,7 @@ impl AnyRef {
         &self,
         method: &MethodTable<T, E>,
         ended: Ended,
-        answer: &Receiver,
+        answer: &Receiver<Option<Result<T, E>>>,
     ) -> Result<T, CallError<E>> {
         let info = &method.facts.info;
         let error = match ended {
@@ -235,14 +238,9 @@ impl AnyRef {
     }
 
     /// Waits for the answer of a grain that is here, or was when it was called.
-    async fn answered_later(
-        &self,
-        to: Target<'_>,
-        mut answer: &Receiver,
-        times: (BootTime, BootTime),
-    ) -> Ended {
+    async fn answered_later(&self, to: Target<'_>, answer: &Receiver, times: (BootTime, BootTime)) -> Ended {
         let blocker = || self.binding.host.as_ref().and_then(|host| host.blocker(to.key));
-        match hear(&self.binding.deps, &mut answer, times, blocker).await {
+        match hear(&self.binding.deps, &mut Local(answer), times, blocker).await {
             Ok(answer) => self.answered(to, answer).await,
             Err(kind) => Ended::Failed(kind.into()),
         }

@@ -1,10 +1,11 @@
 //! Erases the type of a grain. This is compiled for every grain type, so keep it short: `cargo xtask weight` counts it.
 
-use std::any::Any;
+use std::pin::pin;
 
 use millet_commit::fields::field::Visitor;
-use millet_core::{BoxFuture, Key};
+use millet_core::{BootTime, BoxFuture, Key};
 
+use super::{run::after_first_turn, turn::ExclusiveTurn};
 use crate::{
     Create, Ctx, Dispatch, EndReason, Grain, PackedMemory, Persist,
     activation::{
@@ -12,11 +13,7 @@ use crate::{
         any_grain::{AnyGrain, GrainTable, Made},
         source::Source,
     },
-    calling::{
-        erased::{take, wrong_type},
-        message::Message,
-        service::ServiceTable,
-    },
+    calling::{erased::take, message::Message, service::ServiceTable},
     state::saving::needs_save,
 };
 
@@ -43,6 +40,26 @@ impl<G: Grain> AnyGrain for G {
     fn read<'a>(&'a self, ctx: &'a AnyCtx, mut message: Box<Message>) -> BoxFuture<'a, ()> {
         let place = Box::new_uninit();
         let future = Box::write(place, G::Service::read(self, Ctx::of(ctx), take(&mut message.msg)));
+        pinned(future)
+    }
+
+    fn run_alone(
+        mut self: Box<Self>,
+        ctx: AnyCtx,
+        mut message: Box<Message>,
+        began: BootTime,
+    ) -> BoxFuture<'static, ()> {
+        let (name, msg) = (message.info.name, take(&mut message.msg));
+        let place = Box::new_uninit();
+        let future = Box::write(place, async move {
+            let has_panicked = {
+                let method = pin!(G::Service::write(&mut *self, Ctx::of(&ctx), msg));
+                ExclusiveTurn::alone(&ctx, method, name).await
+            };
+            if let Some(rest) = after_first_turn(ctx, self, has_panicked, (name, began)) {
+                rest.await;
+            }
+        });
         pinned(future)
     }
 
@@ -78,12 +95,4 @@ impl<G: Grain> AnyGrain for G {
 #[inline(always)]
 fn pinned<'a>(future: Box<dyn Future<Output = ()> + Send + 'a>) -> BoxFuture<'a, ()> {
     Box::into_pin(future)
-}
-
-/// The grain for a closure that one of its own turns has left.
-pub(super) fn downcast<G: Grain>(grain: &mut dyn AnyGrain) -> &mut G {
-    match (grain as &mut dyn Any).downcast_mut() {
-        Some(grain) => grain,
-        None => wrong_type(),
-    }
 }
