@@ -2,9 +2,9 @@
 
 use std::{collections::VecDeque, fmt, time::Duration};
 
-use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, limits};
+use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, PlatformError, limits};
 
-use super::{erased::AnyValue, header::Header, reply::AnyReply};
+use super::{erased::AnyValue, header::Header};
 use crate::tasks::RunGroup;
 
 /// A call or tell, with its header. It lies in one allocation from its sender to its turn, and only the pointer moves.
@@ -12,9 +12,8 @@ pub(crate) struct Message<T: ?Sized = AnyValue> {
     pub(crate) header: Header,
     /// The method that it calls.
     pub(crate) info: &'static MethodInfo,
-    /// Takes the reply out of `msg`, and leaves the arguments. Only a local caller has it, which takes its message back
-    /// if the grain is elsewhere.
-    pub(crate) take_reply: Option<fn(&mut AnyValue) -> AnyReply>,
+    /// Gives the message back to its sender, because the grain is elsewhere. Only a local caller has this.
+    pub(crate) bounce: Option<fn(Box<Message>, PlatformError)>,
     /// The service's [`Msg`](crate::Hosted::Msg).
     pub(crate) msg: T,
 }
@@ -26,7 +25,7 @@ impl Message {
         // Allocated first, so that it is built in its place and not copied there.
         let place = Box::new_uninit();
         let message =
-            Box::write(place, Message { header: Header::BLANK, info, take_reply: None, msg: Some(msg) });
+            Box::write(place, Message { header: Header::BLANK, info, bounce: None, msg: Some(msg) });
         message as _
     }
 

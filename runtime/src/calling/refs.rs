@@ -8,7 +8,7 @@ use millet_core::{CallError, Key, PlatformError};
 use super::{
     answer,
     any_ref::AnyRef,
-    erased::{AnyValue, HasTable as _, place, take, wrong_type},
+    erased::{HasTable as _, place, take, wrong_type},
     message::Message,
     reply::AnyReply,
 };
@@ -82,7 +82,7 @@ impl<S: Hosted> GrainRef<S> {
             let (to, answer) = answer::channel::<Result<M::Res, M::Error>>();
             let reply = Reply { any: AnyReply::caller(to), method: PhantomData };
             let mut message = Message::new(&M::TABLE.facts.info, M::into_msg(args, reply));
-            message.take_reply = Some(take_reply::<M>);
+            message.bounce = Some(bounce::<M>);
             (answer, message)
         };
         let ended = self.any.call(&M::TABLE.facts, message, &*answer).await;
@@ -116,8 +116,10 @@ impl<S: Hosted> GrainRef<S> {
     }
 }
 
-fn take_reply<M: HostedMethod>(msg: &mut AnyValue) -> AnyReply {
+/// Takes the reply out of a message, and sends the rest back through it.
+fn bounce<M: HostedMethod>(mut message: Box<Message>, error: PlatformError) {
+    let msg = &mut message.msg;
     let Ok((args, reply)) = M::from_msg(take(msg)) else { wrong_type() };
     *place(msg) = Some(M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData }));
-    reply.any
+    reply.any.give_back(message, error);
 }

@@ -64,11 +64,11 @@ impl ServiceTable {
     /// Answers a message with an error. `Moved` and `Fenced` give a local caller its message back, so that it can resend
     /// it through the directory. If the caller has gone, this drops the arguments and catches a panic of their `Drop`.
     pub(crate) fn reject(&self, mut message: Box<Message>, error: PlatformError) {
-        let bounce = move || match message.take_reply.filter(|_| error.kind().is_followed()) {
-            Some(take_reply) => take_reply(&mut message.msg).give_back(message, error),
+        let answer = move || match message.bounce.filter(|_| error.kind().is_followed()) {
+            Some(bounce) => bounce(message, error),
             None => (self.reject)(&mut message.msg, error),
         };
-        let Err(panic) = caught_now(bounce) else { return };
+        let Err(panic) = caught_now(answer) else { return };
         let why = format!("dropping its arguments panicked: {}", panic_message(&*panic.payload));
         tracing::error!(why, "a refused call");
         for orphan in panic.orphans {
