@@ -226,10 +226,7 @@ fn an_error_has_the_path_of_its_field() {
         let bytes = named::write(&millet_json::Any(json)).unwrap().bytes;
         skipped::read(&bytes, PhantomData::<BTreeMap<String, Vec<Plain>>>).unwrap_err().to_string()
     };
-    assert_eq!(
-        error(r#"{"x":["a",{"d":{"a":"9"}}]}"#),
-        r#"field x[1].d.a: expected a number, found text "9""#
-    );
+    assert_eq!(error(r#"{"x":["a",{"d":{"a":"9"}}]}"#), "field x[1].d.a: expected a number, found text");
     assert_eq!(error(r#"{"x":[{"d":{}}]}"#), "field x[0].d.a is missing");
     assert_eq!(error(r#"{"x":["z"]}"#), r#"field x[0]: no variant "z"; known: a, b, c, d"#);
 }

@@ -104,6 +104,12 @@ impl AnyRef {
         Self { origin: None, limit_ns, is_apart: true, ..self.clone() }
     }
 
+    /// Whether this node hosts the type.
+    #[inline]
+    pub(super) fn has_host(&self) -> bool {
+        self.binding.host.is_some()
+    }
+
     pub(super) fn key(&self) -> Result<&Key, PlatformError> {
         self.key.as_ref().map_err(Clone::clone)
     }
@@ -194,7 +200,8 @@ impl AnyRef {
     /// Puts the message into wire form, which empties it.
     #[inline]
     fn envelope(&self, to: Target<'_>, message: &mut Message) -> Result<Envelope, ErrorKind> {
-        let (method, args) = (self.binding.service.encode)(&mut message.msg)?;
+        let local = message.local.expect("a reference sends only the messages that it has made");
+        let (method, args) = (message.info.id, (local.encode_args)(&mut message.msg)?);
         let header = &message.header;
         Ok(Envelope {
             target: to.id(),

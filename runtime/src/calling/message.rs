@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, fmt, time::Duration};
 
+use bytes::Bytes;
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, PlatformError, limits};
 
 use super::{erased::AnyValue, header::Header};
@@ -12,20 +13,31 @@ pub(crate) struct Message<T: ?Sized = AnyValue> {
     pub(crate) header: Header,
     /// The method that it calls.
     pub(crate) info: &'static MethodInfo,
-    /// Gives the message back to its sender, because the grain is elsewhere. Only a local caller has this.
-    pub(crate) bounce: Option<fn(Box<Message>, PlatformError)>,
+    /// `None` unless a reference of this node has made it.
+    pub(crate) local: Option<&'static LocalSender>,
     /// The service's [`Msg`](crate::Hosted::Msg).
     pub(crate) msg: T,
+}
+
+/// What a reference can still do with its message. Only these functions know the message's method.
+pub(crate) struct LocalSender {
+    /// Puts the arguments into wire form, which empties the message.
+    pub(crate) encode_args: fn(&mut AnyValue) -> Result<Bytes, ErrorKind>,
+    /// Gives the message back to its caller, because the grain is elsewhere. A tell has none.
+    pub(crate) bounce: Option<fn(Box<Message>, PlatformError)>,
 }
 
 impl Message {
     /// A message whose header is still to be filled in.
     #[inline(always)]
-    pub(crate) fn new<T: Send + 'static>(info: &'static MethodInfo, msg: T) -> Box<Self> {
+    pub(crate) fn new<T: Send + 'static>(
+        info: &'static MethodInfo,
+        local: Option<&'static LocalSender>,
+        msg: T,
+    ) -> Box<Self> {
         // Allocated first, so that it is built in its place and not copied there.
         let place = Box::new_uninit();
-        let message =
-            Box::write(place, Message { header: Header::BLANK, info, bounce: None, msg: Some(msg) });
+        let message = Box::write(place, Message { header: Header::BLANK, info, local, msg: Some(msg) });
         message as _
     }
 

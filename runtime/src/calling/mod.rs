@@ -1,12 +1,14 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
-//! `refs` has the typed reference, whose messages and results travel `erased`; only the table of their `service`
-//! knows their types. `any_ref` sends a `message` with its `header`
-//! through a `binding`, and `slot` packs its arguments. A `reply` goes to a local caller's `answer`
-//! or to a `wire_reply`, and `wait` waits for it.
-//! `origin` is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
-//! outside a turn, `many` calls several grains at once, `routed` finds the key in the arguments, and `rings` finds calls
-//! that wait for each other. `retrying` sends a call again, and `grains` makes references outside of any grain.
+//! - The typed reference is in `refs`. Messages and results travel `erased`, and only the table of their `service` knows
+//!   their types.
+//! - `any_ref` sends a `message` with its `header` through a `binding`. `slot` packs the arguments, and `origin` is what a
+//!   nested call inherits.
+//! - A `reply` goes to a local caller's `answer` or to a `wire_reply`, and `wait` waits for it.
+//! - `tell` sends tells to other nodes, and `receipt` answers theirs.
+//! - `detached` calls from outside a turn, `many` calls several grains at once, and `routed` finds the key in the
+//!   arguments. `grains` makes references outside of any grain.
+//! - `rings` finds calls that wait for each other, and `retrying` sends a call again.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and

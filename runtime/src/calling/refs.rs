@@ -3,13 +3,14 @@
 
 use std::{marker::PhantomData, time::Duration};
 
-use millet_core::{CallError, Key, PlatformError};
+use bytes::Bytes;
+use millet_core::{CallError, ErrorKind, Key, PlatformError};
 
 use super::{
     answer,
     any_ref::AnyRef,
-    erased::{HasTable as _, place, take, wrong_type},
-    message::Message,
+    erased::{AnyValue, HasTable as _, place, take, wrong_type},
+    message::{LocalSender, Message},
     reply::AnyReply,
 };
 use crate::{Hosted, HostedMethod, Reply};
@@ -81,9 +82,8 @@ impl<S: Hosted> GrainRef<S> {
         let (answer, message) = {
             let (to, answer) = answer::channel::<Result<M::Res, M::Error>>();
             let reply = Reply { any: AnyReply::caller(to), method: PhantomData };
-            let mut message = Message::new(&M::TABLE.facts.info, M::into_msg(args, reply));
-            message.bounce = Some(bounce::<M>);
-            (answer, message)
+            let local = const { &LocalSender { encode_args: encode_args::<M>, bounce: Some(bounce::<M>) } };
+            (answer, Message::new(&M::TABLE.facts.info, Some(local), M::into_msg(args, reply)))
         };
         let ended = self.any.call(&M::TABLE.facts, message, &*answer).await;
         self.any.result(M::TABLE, ended, &answer)
@@ -110,10 +110,17 @@ impl<S: Hosted> GrainRef<S> {
     /// Why the tell was refused before it left. It will not run.
     #[inline]
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
-        let heap_bytes = M::heap_bytes(&args);
+        // Only a mailbox of this node needs the weight.
+        let heap_bytes = if self.any.has_host() { M::heap_bytes(&args) } else { 0 };
+        let local = const { &LocalSender { encode_args: encode_args::<M>, bounce: None } };
         let msg = M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData });
-        self.any.tell(Message::new(&M::TABLE.facts.info, msg), heap_bytes)
+        self.any.tell(Message::new(&M::TABLE.facts.info, Some(local), msg), heap_bytes)
     }
+}
+
+fn encode_args<M: HostedMethod>(msg: &mut AnyValue) -> Result<Bytes, ErrorKind> {
+    let Ok((args, _reply)) = M::from_msg(take(msg)) else { wrong_type() };
+    M::encode_args(&args)
 }
 
 /// Takes the reply out of a message, and sends the rest back through it.

@@ -64,10 +64,12 @@ impl ServiceTable {
     /// Answers a message with an error. `Moved` and `Fenced` give a local caller its message back, so that it can resend
     /// it through the directory. If the caller has gone, this drops the arguments and catches a panic of their `Drop`.
     pub(crate) fn reject(&self, mut message: Box<Message>, error: PlatformError) {
-        let answer = move || match message.bounce.filter(|_| error.kind().is_followed()) {
-            Some(bounce) => bounce(message, error),
-            None => (self.reject)(&mut message.msg, error),
-        };
+        let answer =
+            move || match message.local.and_then(|local| local.bounce).filter(|_| error.kind().is_followed())
+            {
+                Some(bounce) => bounce(message, error),
+                None => (self.reject)(&mut message.msg, error),
+            };
         let Err(panic) = caught_now(answer) else { return };
         let why = format!("dropping its arguments panicked: {}", panic_message(&*panic.payload));
         tracing::error!(why, "a refused call");
@@ -79,7 +81,7 @@ impl ServiceTable {
 
 fn decode<S: Hosted>(method: MethodId, args: Bytes, reply: WireReply) -> Decoded {
     match S::decode(method, args, reply) {
-        Ok(msg) => Ok(Message::new(S::info(&msg), msg)),
+        Ok(msg) => Ok(Message::new(S::info(&msg), None, msg)),
         Err(refused) => Err(refused),
     }
 }

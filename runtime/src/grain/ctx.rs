@@ -8,13 +8,13 @@
 use std::{
     fmt,
     marker::PhantomData,
+    pin::Pin,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Epoch, ErrorKind, GrainId, Key, PlatformError, RequestId, Sender,
-    SessionId,
+    BootTime, CallError, Epoch, ErrorKind, GrainId, Key, PlatformError, RequestId, Sender, SessionId,
     callee::{Addressable, IntoKey},
 };
 use millet_directory::NoId;
@@ -210,7 +210,7 @@ impl<G: Grain> Ctx<G> {
 }
 
 impl AnyCtx {
-    fn new_id(&self) -> BoxFuture<'_, Result<u64, PlatformError>> {
+    fn new_id(&self) -> Pin<Box<dyn Future<Output = Result<u64, PlatformError>> + Send + Sync + '_>> {
         Box::pin(async move {
             loop {
                 match self.act.host.deps.owners.new_id() {

@@ -1,6 +1,6 @@
-//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`), how to `complete` a turn
-//! and its `ending`,
-//! its `send`s and early `save`s, what it can `spawn`, the handle of a `timer`, `method_timer`s, and the `exclusive` wrapper.
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`) and the `exclusive`
+//! wrapper. A turn can `send`, `save` early, `spawn` work, and set a `timer` or a `method_timer`. Generated code calls
+//! `complete`, and `ending` has the rules for that.
 
 mod complete;
 pub(crate) mod create;

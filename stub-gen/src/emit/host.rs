@@ -78,7 +78,7 @@ fn grain_trait(i: &Whole<'_>) -> TokenStream {
     }
 }
 
-/// One variant per method: its arguments (boxed above 128 bytes, because every queue slot is as large as
+/// One variant per method: its arguments (boxed above 128 bytes, because every message is as large as
 /// the largest variant) and where the answer goes.
 fn message(i: &Whole<'_>) -> TokenStream {
     let (root, vis, name, allow, deprecated) = (&i.root, &i.vis, &i.details.message, allow(), deprecated(i));

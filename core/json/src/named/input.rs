@@ -198,7 +198,12 @@ impl<'de> Input<'de> {
     pub fn refuse(&mut self, expected: &dyn Expected) -> Error {
         let head = { *self }.head();
         self.0 = self.0.get(1..).unwrap_or_default();
-        head.map_or_else(|error| error, |head| head.unexpected(expected))
+        match head {
+            // It is not quoted: a text in the place of a number may be a password, and errors are logged.
+            Ok(Head::Text(_)) => Error::invalid_type(Unexpected::Other("text"), expected),
+            Ok(head) => head.unexpected(expected),
+            Err(error) => error,
+        }
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]

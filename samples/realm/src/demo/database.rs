@@ -3,10 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
-use millet::{
-    config::{Config, DatabaseUrl},
-    world::World,
-};
+use millet::config::DatabaseUrl;
 
 /// The demo's schema. The demo never adopts one, so the store refuses a schema with another cluster's data.
 pub struct Schema {
@@ -41,7 +38,15 @@ impl Schema {
         }
     }
 
+    #[cfg(not(feature = "full"))]
     async fn drop_in_database(&self) -> Result<()> {
+        anyhow::bail!("this build has no PostgreSQL")
+    }
+
+    #[cfg(feature = "full")]
+    async fn drop_in_database(&self) -> Result<()> {
+        use millet::{config::Config, world::World};
+
         let files = ["_PASSWORD_FILE", "_CA_FILE"].map(|end| format!("{URL_VARIABLE}{end}"));
         let files = files.into_iter().filter_map(|name| Some((name.clone(), std::env::var(name).ok()?)));
         let config = Config::read(None, files.chain([(URL_VARIABLE.into(), self.url.expose().into())]))?;
