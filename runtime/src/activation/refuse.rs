@@ -35,7 +35,8 @@ impl Activation {
             drop_caught(self, message);
             return;
         }
-        match caught_now(|| self.follow(message, error)) {
+        // The braces move the message in, so that a panic of its `Drop` is caught too.
+        match caught_now(|| self.follow(&mut { message }, error)) {
             Ok(Ok(())) => return,
             Ok(Err(error)) => tracing::warn!(%error, "tell lost"),
             Err(panic) => answer_panic(self, panic, "(a refused tell)"),
@@ -43,7 +44,7 @@ impl Activation {
         self.host.deps.counters.tells_lost.add(1);
     }
 
-    fn follow(&self, message: Box<Message>, error: PlatformError) -> Result<(), PlatformError> {
+    fn follow(&self, message: &mut Message, error: PlatformError) -> Result<(), PlatformError> {
         if !error.kind().is_followed() {
             return Err(error);
         }
@@ -53,7 +54,7 @@ impl Activation {
         self.send_on(message, is_placed).map_err(|kind| PlatformError::new(kind).at(&self.id()))
     }
 
-    fn send_on(&self, mut message: Box<Message>, is_placed: bool) -> Result<(), ErrorKind> {
+    fn send_on(&self, message: &mut Message, is_placed: bool) -> Result<(), ErrorKind> {
         let deps = &self.host.deps;
         // A forwarded tell is an output of the session that accepted it, and ends with that session (G1c).
         let session = match self.lease.get() {
@@ -61,7 +62,7 @@ impl Activation {
             None => deps.owners.own_session(),
         };
         let session = session.filter(|session| !session.is_dead()).ok_or(ErrorKind::Fenced)?;
-        let Message { header, msg, .. } = &mut *message;
+        let Message { header, msg, .. } = message;
         let (method, args) =
             caught_now(|| (self.host.grain.service.encode)(msg)).unwrap_or_else(|panic| {
                 let why = format!("its arguments cannot be encoded: {}", panic_message(&*panic.payload));

@@ -76,7 +76,7 @@ impl Runtime {
     ///
     /// Cancel safety: moves that have begun go on.
     pub async fn rebalance(&self, most: u64, is_dry_run: bool) -> Vec<Rebalanced> {
-        let movable: Vec<_> = self.hosts.all().filter(|host| is_movable(&***host)).collect();
+        let movable: Vec<_> = self.hosts.all().filter(|host| is_movable(host)).collect();
         let total: u64 = movable.iter().map(|host| host.len() as u64).sum();
         let (mut planned, mut moves) = (Vec::<Rebalanced>::new(), Vec::new());
         for host in movable {
@@ -97,8 +97,7 @@ impl Runtime {
         self.deps.counters.rebalance_planned.add(moves.len() as u64);
         if !is_dry_run {
             self.expect_loads(&planned);
-            join_all(moves.into_iter().map(|(host, key, to)| hand_over(&**host, &key, to, ROUND, true)))
-                .await;
+            join_all(moves.into_iter().map(|(host, key, to)| hand_over(host, &key, to, ROUND, true))).await;
         }
         planned
     }

@@ -53,7 +53,7 @@ impl Runtime {
                 // This node may hold the lease unused, and only an activation gives a lease away.
                 host.wake_unless_failing(&grain.key);
                 let limit = envelope.deadline.since(self.deps.clock.boottime());
-                return Ok(hand_over(&**host, &grain.key, to, limit, false).map(|_| Bytes::new()).boxed());
+                return Ok(hand_over(host, &grain.key, to, limit, false).map(|_| Bytes::new()).boxed());
             }
         };
         Ok(ready(answer).boxed())

@@ -65,7 +65,7 @@ impl Runtime {
         if !host.options.has_leases() {
             return Migrated::Sharded;
         }
-        hand_over(&**host, &grain.key, to, limit, false).await
+        hand_over(host, &grain.key, to, limit, false).await
     }
 
     /// Ends all activations of a type whose shards are about to move. Returns how many are left at `until`.

@@ -104,7 +104,7 @@ impl Runtime {
         let host = self.host_of(grain)?;
         let until = self.deps.clock.boottime().after(limit);
         let Accepted { number, mut heard } = host.order(&grain.key, Task::Write(write))?;
-        let order = PendingOrder { host: &**host, key: &grain.key, number };
+        let order = PendingOrder { host, key: &grain.key, number };
         // Every activation that starts from here on finds the order.
         let end = |guard: &_| {
             let _is_active = host.end_one(&grain.key, guard);
