@@ -66,7 +66,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Runs `fire` as an exclusive turn after `after`, and then `every` so often at a fixed rate:
     /// `|g, ctx| Box::pin(async move { … })`. [`TimerHandle::late_ticks`] says what becomes of overdue ticks. A timer does
-    /// not keep its activation from being collected (see [`GrainOptions::idle_after`]), and ends with it.
+    /// not keep its activation from being collected (see [`idle_after`](crate::GrainOptions::idle_after)), and ends with it.
     pub fn timer<F>(&self, after: Duration, every: Option<Duration>, fire: F) -> TimerHandle
     where
         F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
