@@ -662,7 +662,7 @@ pub mod cluster_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClusterService", "GetStatus"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// A hash of the replicated state at each member. Members at one revision have one hash.
         pub async fn get_state_hashes(
@@ -689,7 +689,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ClusterService", "GetStateHashes"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// What happened and happens: sessions, leases that moved, shards, leaders. Ends when the client does.
         pub async fn watch_events(
@@ -743,7 +743,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ClusterService", "ListOperations"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -906,7 +906,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStatusSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -952,7 +952,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStateHashesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1044,7 +1044,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListOperationsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1536,7 +1536,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "ListNodes"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn get_node(
             &mut self,
@@ -1560,7 +1560,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "GetNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Moves everything off a node, which goes on running and is chosen for nothing. Refused for the last one
         /// that hosts a type. Tells how far it is; the same request again goes on watching.
@@ -1611,7 +1611,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "UndrainNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Sets labels of a node and takes others off, all of it or nothing. They stay with the node's name, also past
         /// restarts.
@@ -1637,7 +1637,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "LabelNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Ends the renewal of a node's session: within its time to live the node stops answering, and everything it
         /// holds goes to others. For a node that is stuck and cannot be drained.
@@ -1663,7 +1663,7 @@ pub mod node_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "EvictNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -1837,7 +1837,7 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListNodesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1882,7 +1882,7 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetNodeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1973,7 +1973,7 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UndrainNodeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2018,7 +2018,7 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LabelNodeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2063,7 +2063,7 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EvictNodeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2834,7 +2834,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "ListKinds"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Active grains, node by node.
         pub async fn list_grains(
@@ -2859,7 +2859,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "ListGrains"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn count_grains(
             &mut self,
@@ -2883,7 +2883,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "CountGrains"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// One grain: owner, grant, mailbox, what it runs and for how long, its state.
         pub async fn get_grain(
@@ -2908,7 +2908,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "GetGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Ends an activation after its turn; what waits goes to the next one. Its state is saved first.
         pub async fn deactivate_grain(
@@ -2935,7 +2935,7 @@ pub mod grain_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.GrainService", "DeactivateGrain"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Ends a leased grain's activation and gives its lease to another node, in one step.
         pub async fn migrate_grain(
@@ -2960,7 +2960,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "MigrateGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Lets a grain in quarantine be activated again at once.
         pub async fn release_grain(
@@ -2985,7 +2985,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "ReleaseGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// States as they are stored, also those that their grain cannot load. Whoever may view sees them, as with GetGrain.
         pub async fn get_state(
@@ -3010,7 +3010,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "GetState"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Replaces a stored state. The grain's activation ends first, and the next one loads what is written.
         pub async fn set_state(
@@ -3035,7 +3035,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "SetState"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Clears a stored state, likewise: the grain takes its default.
         pub async fn clear_state(
@@ -3060,7 +3060,7 @@ pub mod grain_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.GrainService", "ClearState"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -3263,7 +3263,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListKindsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3308,7 +3308,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListGrainsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3353,7 +3353,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CountGrainsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3398,7 +3398,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3443,7 +3443,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeactivateGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3488,7 +3488,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MigrateGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3533,7 +3533,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3578,7 +3578,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStateSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3623,7 +3623,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetStateSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3668,7 +3668,7 @@ pub mod grain_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ClearStateSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4281,7 +4281,7 @@ pub mod console_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "GetCaller"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Calls, errors and latency of the last 15 minutes, and the hot and slow grains of the last one. It scans no grains.
         pub async fn get_activity(
@@ -4308,7 +4308,7 @@ pub mod console_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ConsoleService", "GetActivity"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// ListGrains, for the grains whose key contains a text. A page may be empty although more follow.
         pub async fn search_grains(
@@ -4335,7 +4335,7 @@ pub mod console_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ConsoleService", "SearchGrains"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The newest 200 events of WatchEvents.
         pub async fn list_events(
@@ -4360,7 +4360,7 @@ pub mod console_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListEvents"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn list_methods(
             &mut self,
@@ -4386,7 +4386,7 @@ pub mod console_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ConsoleService", "ListMethods"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// A grain's stored tables. The grain is not activated.
         pub async fn list_tables(
@@ -4411,7 +4411,7 @@ pub mod console_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListTables"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Up to 50 rows of a table. It has the permission and the audit record of an export.
         pub async fn list_rows(
@@ -4436,7 +4436,7 @@ pub mod console_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListRows"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Calls a method that is open to outside callers. Each request is a new call.
         pub async fn call_grain(
@@ -4461,7 +4461,7 @@ pub mod console_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "CallGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -4649,7 +4649,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetCallerSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4694,7 +4694,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetActivitySvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4739,7 +4739,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SearchGrainsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4784,7 +4784,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListEventsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4829,7 +4829,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListMethodsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4874,7 +4874,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListTablesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4919,7 +4919,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListRowsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4964,7 +4964,7 @@ pub mod console_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CallGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5628,7 +5628,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ListStored"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The next lines of a type's export. No grain is activated.
         pub async fn export_data(
@@ -5653,7 +5653,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ExportData"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Stores the next lines of a file. The activations of the grains that change end first.
         pub async fn import_data(
@@ -5678,7 +5678,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportData"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Makes a grain's states and tables what its lines say, in one commit. Its activation ends first.
         pub async fn replace_grain(
@@ -5703,7 +5703,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ReplaceGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Checks that a type can be renamed, and removes grains under the old name once they were imported under the new one.
         /// No node may host the old type, and the node that is asked must host the new one.
@@ -5729,7 +5729,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "RenameType"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The next lines of stored work: reminders and messages. No grain is activated.
         pub async fn export_work(
@@ -5754,7 +5754,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ExportWork"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Checks, stores or starts the next lines of stored work. Import the states first.
         pub async fn import_work(
@@ -5779,7 +5779,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportWork"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
         pub async fn erase_grain(
@@ -5804,7 +5804,7 @@ pub mod data_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "EraseGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -5994,7 +5994,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListStoredSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6039,7 +6039,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportDataSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6084,7 +6084,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportDataSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6129,7 +6129,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReplaceGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6174,7 +6174,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RenameTypeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6219,7 +6219,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportWorkSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6264,7 +6264,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportWorkSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6309,7 +6309,7 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EraseGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6752,7 +6752,7 @@ pub mod inbox_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.InboxService", "ListInboxes"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// A grain's messages with their arguments, in the order in which they run. The grain is not activated.
         pub async fn show_inbox(
@@ -6777,7 +6777,7 @@ pub mod inbox_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.InboxService", "ShowInbox"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Has parked messages run again. They get new ids.
         pub async fn retry_messages(
@@ -6804,7 +6804,7 @@ pub mod inbox_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.InboxService", "RetryMessages"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Removes messages. They never take effect.
         pub async fn drop_messages(
@@ -6829,7 +6829,7 @@ pub mod inbox_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.InboxService", "DropMessages"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Takes one message out of a topic's parked batch, and has the others run. The subscriber is told of the gap.
         pub async fn skip_topic_message(
@@ -6856,7 +6856,7 @@ pub mod inbox_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.InboxService", "SkipTopicMessage"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -7021,7 +7021,7 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListInboxesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7066,7 +7066,7 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ShowInboxSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7111,7 +7111,7 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RetryMessagesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7156,7 +7156,7 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DropMessagesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7202,7 +7202,7 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SkipTopicMessageSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7688,7 +7688,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.JobService", "StartJob"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// How far a job is.
         pub async fn get_job(
@@ -7710,7 +7710,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.JobService", "GetJob"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Pauses, resumes or cancels a job, or retries its failed calls.
         pub async fn change_job(
@@ -7735,7 +7735,7 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.JobService", "ChangeJob"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The next grains whose call has failed, with their errors.
         pub async fn list_job_failures(
@@ -7762,7 +7762,7 @@ pub mod job_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.JobService", "ListJobFailures"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -7918,7 +7918,7 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StartJobSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7961,7 +7961,7 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetJobSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8006,7 +8006,7 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeJobSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8051,7 +8051,7 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListJobFailuresSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8254,7 +8254,7 @@ pub mod manifest_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ManifestService", "ListManifests"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -8388,7 +8388,7 @@ pub mod manifest_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListManifestsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9087,7 +9087,7 @@ pub mod placement_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.PlacementService", "GetOwner"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// How many leases each node holds, by type.
         pub async fn list_leases(
@@ -9114,7 +9114,7 @@ pub mod placement_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.PlacementService", "ListLeases"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// What a grain's lease has gone through, as the member that answers has applied it since its start or last
         /// snapshot; the oldest are forgotten first.
@@ -9145,7 +9145,7 @@ pub mod placement_service_client {
                         "GetLeaseHistory",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Compares the table with what nodes have active.
         pub async fn check_leases(
@@ -9172,7 +9172,7 @@ pub mod placement_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.PlacementService", "CheckLeases"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Shards of a type and who holds them.
         pub async fn list_shards(
@@ -9199,7 +9199,7 @@ pub mod placement_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.PlacementService", "ListShards"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// What would move if nodes came or went.
         pub async fn plan_ring(
@@ -9224,7 +9224,7 @@ pub mod placement_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.PlacementService", "PlanRing"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Gives a shard to another node, hand-over and all.
         pub async fn move_shard(
@@ -9251,7 +9251,7 @@ pub mod placement_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.PlacementService", "MoveShard"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Has a shard be with a node whenever that may be chosen, also after restarts of either. While the node is
         /// away, the shard is where the plan puts it.
@@ -9277,7 +9277,7 @@ pub mod placement_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.PlacementService", "PinShard"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Takes a shard's pin off. It stays where it is until the plan has a reason to move it.
         pub async fn unpin_shard(
@@ -9304,7 +9304,7 @@ pub mod placement_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.PlacementService", "UnpinShard"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Evens out now, up to a bound, what the leader evens out little by little.
         pub async fn rebalance_shards(
@@ -9334,7 +9334,7 @@ pub mod placement_service_client {
                         "RebalanceShards",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Changes a type's number of shards. Its activations end, and its calls wait meanwhile.
         pub async fn reshard(
@@ -9359,7 +9359,7 @@ pub mod placement_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.PlacementService", "Reshard"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -9571,7 +9571,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetOwnerSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9616,7 +9616,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListLeasesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9662,7 +9662,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetLeaseHistorySvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9707,7 +9707,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CheckLeasesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9752,7 +9752,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListShardsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9797,7 +9797,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PlanRingSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9842,7 +9842,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveShardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9887,7 +9887,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PinShardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9932,7 +9932,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnpinShardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9978,7 +9978,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RebalanceShardsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10023,7 +10023,7 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReshardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10457,7 +10457,7 @@ pub mod store_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.StoreService", "GetStoreStatus"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Makes this cluster the owner of the database's data, and fences the last owner.
         pub async fn adopt_store(
@@ -10482,7 +10482,7 @@ pub mod store_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.StoreService", "AdoptStore"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Moves state from the built-in store to the database, for about a second. Repeat it until the phase is DONE.
         pub async fn move_store(
@@ -10507,7 +10507,7 @@ pub mod store_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.StoreService", "MoveStore"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -10656,7 +10656,7 @@ pub mod store_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStoreStatusSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10701,7 +10701,7 @@ pub mod store_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdoptStoreSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10746,7 +10746,7 @@ pub mod store_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveStoreSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11201,7 +11201,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "ListClients"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn get_client(
             &mut self,
@@ -11225,7 +11225,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "GetClient"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Ends a user's session. Tokens that were issued before are refused from then on.
         pub async fn kick_client(
@@ -11250,7 +11250,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "KickClient"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Sends an event to a user, or to the members of a room.
         pub async fn push_event(
@@ -11275,7 +11275,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "PushEvent"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The rooms that have connected members.
         pub async fn list_rooms(
@@ -11300,7 +11300,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "ListRooms"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn get_room(
             &mut self,
@@ -11324,7 +11324,7 @@ pub mod client_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.ClientService", "GetRoom"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -11491,7 +11491,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListClientsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11536,7 +11536,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetClientSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11581,7 +11581,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = KickClientSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11626,7 +11626,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PushEventSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11671,7 +11671,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListRoomsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11716,7 +11716,7 @@ pub mod client_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetRoomSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12284,7 +12284,7 @@ pub mod history_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.HistoryService", "ListChanges"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The next grains of a type that have such changes, in the order of their keys.
         pub async fn find_changed(
@@ -12311,7 +12311,7 @@ pub mod history_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.HistoryService", "FindChanged"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The next states and rows of a grain as they were.
         pub async fn show_past(
@@ -12336,7 +12336,7 @@ pub mod history_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.HistoryService", "ShowPast"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// What has changed in a grain between two points.
         pub async fn diff_past(
@@ -12361,7 +12361,7 @@ pub mod history_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.admin.v1.HistoryService", "DiffPast"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Puts a grain back, in one commit. A dry run shows the difference and the other grains.
         pub async fn restore_grain(
@@ -12388,7 +12388,7 @@ pub mod history_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.HistoryService", "RestoreGrain"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -12553,7 +12553,7 @@ pub mod history_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListChangesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12598,7 +12598,7 @@ pub mod history_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FindChangedSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12643,7 +12643,7 @@ pub mod history_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ShowPastSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12688,7 +12688,7 @@ pub mod history_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DiffPastSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -12733,7 +12733,7 @@ pub mod history_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RestoreGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13067,7 +13067,7 @@ pub mod reminder_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ReminderService", "ListReminders"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Removes the reminders that match. A call that is on its way still arrives.
         pub async fn cancel_reminders(
@@ -13094,7 +13094,7 @@ pub mod reminder_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ReminderService", "CancelReminders"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Has the parked and the failing reminders that match called again.
         pub async fn retry_reminders(
@@ -13121,7 +13121,7 @@ pub mod reminder_service_client {
                 .insert(
                     GrpcMethod::new("millet.admin.v1.ReminderService", "RetryReminders"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -13270,7 +13270,7 @@ pub mod reminder_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListRemindersSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13316,7 +13316,7 @@ pub mod reminder_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelRemindersSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -13362,7 +13362,7 @@ pub mod reminder_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RetryRemindersSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

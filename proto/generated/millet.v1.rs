@@ -1260,7 +1260,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Open");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Open"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn keepalive(
             &mut self,
@@ -1281,7 +1281,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Keepalive");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Keepalive"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Acquires, releases, moves, acks, drain and close, batched by the node.
         pub async fn batch(
@@ -1303,7 +1303,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Batch");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Batch"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Linearizable reads (read index), batched by the node.
         pub async fn lookup(
@@ -1322,7 +1322,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Lookup");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Lookup"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn watch(
             &mut self,
@@ -1365,7 +1365,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Status");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Status"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// The activations that each session has reported with its last renewal, as the asked member has applied them.
         pub async fn loads(
@@ -1384,7 +1384,7 @@ pub mod meta_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Loads");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Meta", "Loads"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -1558,7 +1558,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = OpenSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1601,7 +1601,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = KeepaliveSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1644,7 +1644,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BatchSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1687,7 +1687,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LookupSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1776,7 +1776,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1819,7 +1819,7 @@ pub mod meta_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LoadsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2314,7 +2314,7 @@ pub mod raft_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/Vote");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Raft", "Vote"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn transfer_leader(
             &mut self,
@@ -2335,7 +2335,7 @@ pub mod raft_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.Raft", "TransferLeader"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// A snapshot in chunks; the first message carries its header.
         pub async fn snapshot(
@@ -2579,7 +2579,7 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = VoteSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2622,7 +2622,7 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2885,7 +2885,7 @@ pub mod bootstrap_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.Bootstrap", "Inspect"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// A member that has started, and every member now and then, says who and where it is, and hears the same of the other.
         /// Nobody is believed before it has answered at that address.
@@ -2907,7 +2907,7 @@ pub mod bootstrap_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Greet"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Makes a fresh member part of a cluster. Repeating it is harmless; another cluster is refused.
         pub async fn adopt(
@@ -2928,7 +2928,7 @@ pub mod bootstrap_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Adopt"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Makes a cluster of these members, this one among them. Idempotent for the same list.
         pub async fn init(
@@ -2947,7 +2947,7 @@ pub mod bootstrap_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Bootstrap/Init");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Init"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -3091,7 +3091,7 @@ pub mod bootstrap_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InspectSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3134,7 +3134,7 @@ pub mod bootstrap_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GreetSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3177,7 +3177,7 @@ pub mod bootstrap_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdoptSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3220,7 +3220,7 @@ pub mod bootstrap_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InitSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4247,7 +4247,7 @@ pub mod state_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Batch");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Batch"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// As Batch, for commits. UNIMPLEMENTED until every member knows them; nothing is done then.
         pub async fn commit(
@@ -4269,7 +4269,7 @@ pub mod state_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Commit");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Commit"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Linearizable reads that need no token. Answers at least the first query; the client asks for the rest again.
         pub async fn read(
@@ -4291,7 +4291,7 @@ pub mod state_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Read");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Read"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Freezes the store for a move to a database. UNIMPLEMENTED as Commit.
         pub async fn seal(
@@ -4313,7 +4313,7 @@ pub mod state_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Seal");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Seal"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -4467,7 +4467,7 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BatchSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4510,7 +4510,7 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CommitSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4553,7 +4553,7 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4596,7 +4596,7 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5983,7 +5983,7 @@ pub mod members_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Status");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Status"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Brings a fresh member in. Answers when it votes in all groups, or at the limit.
         pub async fn add(
@@ -6002,7 +6002,7 @@ pub mod members_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Add");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Add"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Puts a fresh member in the place of one that is lost: one change over all groups (R34). The same
         /// request again goes on with what was interrupted.
@@ -6024,7 +6024,7 @@ pub mod members_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Replace"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Takes a member out of all groups.
         pub async fn remove(
@@ -6043,7 +6043,7 @@ pub mod members_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Remove");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Remove"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Gives a change up that cannot be finished: its new member leaves every group again.
         pub async fn cancel(
@@ -6062,7 +6062,7 @@ pub mod members_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Cancel");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Cancel"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Hands leadership over.
         pub async fn transfer(
@@ -6087,7 +6087,7 @@ pub mod members_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.Members", "Transfer"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// What one of these writes would do, as the leader reckons it, or why it would refuse it. A method of its own:
         /// a member that does not know it refuses, where it would pass over a flag and do the write.
@@ -6107,7 +6107,7 @@ pub mod members_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Plan");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Plan"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Everything the cluster holds, as a file in the form of `proto/src/backup.rs`, in pieces.
         pub async fn backup(
@@ -6304,7 +6304,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6347,7 +6347,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AddSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6392,7 +6392,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReplaceSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6437,7 +6437,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RemoveSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6482,7 +6482,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6527,7 +6527,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6570,7 +6570,7 @@ pub mod members_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PlanSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6783,7 +6783,7 @@ pub mod member_steps_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.MemberSteps", "Begin"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// At the leader of `meta`: what `Begin` would do. Notes nothing.
         pub async fn weigh(
@@ -6805,7 +6805,7 @@ pub mod member_steps_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.MemberSteps", "Weigh"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// At the leader of a group: one step of a change.
         pub async fn step(
@@ -6827,7 +6827,7 @@ pub mod member_steps_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.MemberSteps", "Step"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Tells a member that it has left: its directory never takes part again.
         pub async fn retire(
@@ -6849,7 +6849,7 @@ pub mod member_steps_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.MemberSteps", "Retire"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -6994,7 +6994,7 @@ pub mod member_steps_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BeginSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7039,7 +7039,7 @@ pub mod member_steps_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WeighSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7084,7 +7084,7 @@ pub mod member_steps_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StepSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7129,7 +7129,7 @@ pub mod member_steps_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RetireSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7549,7 +7549,7 @@ pub mod steer_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Evict");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Evict"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Begins to give a shard to another session. Answers when its owner is asked to give it up.
         pub async fn shard(
@@ -7568,7 +7568,7 @@ pub mod steer_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Shard");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Shard"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Pins a shard to a session's node, or takes its pin off. Answers when that is committed; the hand-over
         /// follows. Who asks has made sure that every member's build knows pins: others stop.
@@ -7588,7 +7588,7 @@ pub mod steer_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Pin");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Pin"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Changes the labels of a node, all of them or none. Answers when that is committed.
         pub async fn label(
@@ -7607,7 +7607,7 @@ pub mod steer_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Label");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Label"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Begins to even out shards that the leader would even out little by little.
         pub async fn rebalance(
@@ -7631,7 +7631,7 @@ pub mod steer_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Rebalance"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Begins to change a type's number of shards. Answers when that is committed; any leader then goes on with it.
         pub async fn reshard(
@@ -7650,7 +7650,7 @@ pub mod steer_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Reshard");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Reshard"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -7811,7 +7811,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EvictSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7854,7 +7854,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ShardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7897,7 +7897,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PinSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7940,7 +7940,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LabelSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7985,7 +7985,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RebalanceSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8030,7 +8030,7 @@ pub mod steer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReshardSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9032,7 +9032,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Node");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Node"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn grains(
             &mut self,
@@ -9053,7 +9053,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Grains");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Grains"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn grain(
             &mut self,
@@ -9074,7 +9074,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Grain");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Grain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn act(
             &mut self,
@@ -9095,7 +9095,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Act");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Act"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Of its metadata member; UNIMPLEMENTED where it has none.
         pub async fn leases(
@@ -9117,7 +9117,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Leases");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Leases"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn history(
             &mut self,
@@ -9140,7 +9140,7 @@ pub mod inspect_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "History"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Pins of shards, and labels of nodes.
         pub async fn pins(
@@ -9162,7 +9162,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Pins");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "Pins"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         /// Stored states of a grain, seen or written by this node.
         pub async fn state(
@@ -9184,7 +9184,7 @@ pub mod inspect_client {
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/State");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "State"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -9369,7 +9369,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = NodeSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9414,7 +9414,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GrainsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9459,7 +9459,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9504,7 +9504,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ActSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9549,7 +9549,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LeasesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9594,7 +9594,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = HistorySvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9639,7 +9639,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PinsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9684,7 +9684,7 @@ pub mod inspect_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StateSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9853,7 +9853,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "Store"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn list(
             &mut self,
@@ -9877,7 +9877,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "List"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn export(
             &mut self,
@@ -9901,7 +9901,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "Export"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn export_work(
             &mut self,
@@ -9925,7 +9925,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "ExportWork"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn start_job(
             &mut self,
@@ -9949,7 +9949,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "StartJob"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn inbox(
             &mut self,
@@ -9973,7 +9973,7 @@ pub mod inspect_data_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectData", "Inbox"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -10140,7 +10140,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StoreSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10185,7 +10185,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10230,7 +10230,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10275,7 +10275,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportWorkSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10320,7 +10320,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StartJobSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10365,7 +10365,7 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InboxSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10534,7 +10534,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Activity"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn search(
             &mut self,
@@ -10558,7 +10558,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Search"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn events(
             &mut self,
@@ -10582,7 +10582,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Events"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn methods(
             &mut self,
@@ -10606,7 +10606,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Methods"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn tables(
             &mut self,
@@ -10630,7 +10630,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Tables"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn rows(
             &mut self,
@@ -10654,7 +10654,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Rows"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
         pub async fn call_grain(
             &mut self,
@@ -10678,7 +10678,7 @@ pub mod inspect_console_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "CallGrain"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -10852,7 +10852,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ActivitySvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10897,7 +10897,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SearchSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10942,7 +10942,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EventsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10987,7 +10987,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MethodsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11032,7 +11032,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TablesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11077,7 +11077,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RowsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11122,7 +11122,7 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CallGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -11291,7 +11291,7 @@ pub mod inspect_manifest_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millet.v1.InspectManifest", "Manifest"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::call(&mut self.inner, req, path, codec).await
         }
     }
 }
@@ -11423,7 +11423,7 @@ pub mod inspect_manifest_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ManifestSvc(inner);
-                        let codec = crate::codec::Bounded::default();
+                        let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

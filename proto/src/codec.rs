@@ -151,11 +151,16 @@ impl<U: Message + Default + Name> Decodes for Decoder<U> {
     type Error = Status;
 
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // tonic gathers a whole message in one piece.
-        debug_assert_eq!(buf.chunk().len(), buf.remaining());
-        check::<U>(buf.chunk())?;
-        U::decode(buf).map(Some).map_err(|e| malformed::<U>(&e))
+        decode_buffer(buf).map(Some)
     }
+}
+
+/// As [`decode`], from tonic's buffer. Fields of bytes share that and are not copied.
+pub(crate) fn decode_buffer<M: Message + Default + Name>(buf: &mut DecodeBuf<'_>) -> Result<M, Status> {
+    // tonic gathers a whole message in one piece.
+    debug_assert_eq!(buf.chunk().len(), buf.remaining());
+    check::<M>(buf.chunk())?;
+    M::decode(buf).map_err(|e| malformed::<M>(&e))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub mod peer;
 pub mod permission;
 pub mod state;
 pub mod status;
+mod unary;
 
 /// Generated messages and services: what nodes and members say to each other (`wire`), and what people and
 /// their tools ask of the admin listener (`admin`).

@@ -48,8 +48,26 @@ fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         .codec_path("crate::codec::Bounded")
         .compile_fds_with_config(set, prost)?;
+    for file in ["millet.v1.rs", "millet.admin.v1.rs"].map(|name| out.join(name)) {
+        fs::write(&file, box_unary_calls(&fs::read_to_string(&file)?))?;
+    }
     lanes(out);
     Ok(())
+}
+
+/// Leads the unary calls of tonic's clients and servers through `src/unary.rs`. Each method begins by making its codec.
+fn box_unary_calls(code: &str) -> String {
+    const CODEC: &str = "let codec = crate::codec::Bounded::default();";
+    let mut parts = code.split(CODEC);
+    let mut boxed = parts.next().expect("a first part").to_owned();
+    for method in parts {
+        let is_served = method.contains("grpc.unary(method, req)");
+        boxed += if is_served { "let (method, codec) = crate::unary::boxed(method);" } else { CODEC };
+        boxed += &method.replace("self.inner.unary(", "crate::unary::call(&mut self.inner, ");
+    }
+    let [servers, clients] = ["unary::boxed(", "unary::call("].map(|call| boxed.matches(call).count());
+    assert!(servers > 0 && servers == clients, "tonic generates other code now: adapt this function");
+    boxed
 }
 
 const FILES: [&str; 20] = [
