@@ -28,7 +28,7 @@ pub(crate) trait AnyGrain: Any + Send + Sync {
     fn run_alone(
         self: Box<Self>,
         ctx: AnyCtx,
-        message: Box<Message>,
+        message: &mut Message,
         began: BootTime,
     ) -> BoxFuture<'static, ()>;
     fn persist(&mut self, see: Visitor<'_>);

@@ -34,6 +34,9 @@ pub(crate) enum NotDelivered {
 /// A message that was not taken, and why.
 pub(crate) type Undelivered = (NotDelivered, Box<Message>);
 
+/// A local call that was not taken, and why. Without a box, the message is still on its caller's stack.
+pub(crate) type Unasked = (NotDelivered, Option<Box<Message>>);
+
 /// Delivers to this node's grains of a service. `hosts` implements it.
 pub(crate) trait Deliver: Send + Sync {
     fn deliver(
@@ -46,7 +49,7 @@ pub(crate) trait Deliver: Send + Sync {
     /// Announces a delivery, so that its cache misses overlap with the making of the message.
     fn prefetch(&self, key: &Key);
     /// As `deliver`, for a local call whose caller has just read the clock.
-    fn ask(&self, key: &Key, message: Box<Message>, now: BootTime) -> Result<(), Undelivered>;
+    fn ask(&self, key: &Key, message: &mut Message, now: BootTime) -> Result<(), Unasked>;
     /// A call that was made at `since` is delivered and has no answer yet. Its turn may have held the caller up.
     fn note_delivery(&self, method: MethodId, since: BootTime);
     /// As `deliver`, for a local tell.

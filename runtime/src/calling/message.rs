@@ -1,14 +1,18 @@
 //! A message, and the check that keeps a call chain from waiting for itself.
 
-use std::{collections::VecDeque, fmt, time::Duration};
+use std::{collections::VecDeque, fmt, ops::DerefMut, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, PlatformError, limits};
 
-use super::{erased::AnyValue, header::Header};
+use super::{
+    erased::{AnyValue, take},
+    header::Header,
+};
 use crate::tasks::RunGroup;
 
-/// A call or tell, with its header. It lies in one allocation from its sender to its turn, and only the pointer moves.
+/// A call or tell, with its header. One that waits lies in one allocation, and only the pointer moves. A local call stays on
+/// its caller's stack until it has to wait.
 pub(crate) struct Message<T: ?Sized = AnyValue> {
     pub(crate) header: Header,
     /// The method that it calls.
@@ -23,6 +27,8 @@ pub(crate) struct Message<T: ?Sized = AnyValue> {
 pub(crate) struct LocalSender {
     /// Puts the arguments into wire form, which empties the message.
     pub(crate) encode_args: fn(&mut AnyValue) -> Result<Bytes, ErrorKind>,
+    /// Moves the message into an allocation, which empties it.
+    pub(crate) move_to_box: fn(&mut Message) -> Box<Message>,
     /// Gives the message back to its caller, because the grain is elsewhere. A tell has none.
     pub(crate) bounce: Option<fn(Box<Message>, PlatformError)>,
 }
@@ -46,6 +52,32 @@ impl Message {
     pub(crate) fn bytes(&self) -> usize {
         size_of::<Box<Self>>() + size_of_val(self) + self.header.weight.bytes()
     }
+}
+
+/// A message in its allocation, or a local call that is still on its caller's stack.
+pub(crate) trait IntoBox: DerefMut<Target = Message> {
+    fn into_box(self) -> Box<Message>;
+}
+
+impl IntoBox for Box<Message> {
+    #[inline(always)]
+    fn into_box(self) -> Self {
+        self
+    }
+}
+
+impl IntoBox for &mut Message {
+    #[inline(always)]
+    fn into_box(self) -> Box<Message> {
+        (self.local.expect("only a reference makes a message on its stack").move_to_box)(self)
+    }
+}
+
+/// [`LocalSender::move_to_box`] for a service whose messages are `T`.
+pub(crate) fn move_to_box<T: Send + 'static>(message: &mut Message) -> Box<Message> {
+    let mut boxed = Message::new(message.info, message.local, take::<T>(&mut message.msg));
+    std::mem::swap(&mut boxed.header, &mut message.header);
+    boxed
 }
 
 /// Takes the messages that are `wanted` out of a mailbox. The others keep their order.

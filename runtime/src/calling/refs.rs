@@ -10,7 +10,8 @@ use super::{
     answer,
     any_ref::AnyRef,
     erased::{AnyValue, HasTable as _, place, take, wrong_type},
-    message::{LocalSender, Message},
+    header::Header,
+    message::{LocalSender, Message, move_to_box},
     reply::AnyReply,
 };
 use crate::{Hosted, HostedMethod, Reply};
@@ -79,13 +80,16 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         args: M::Args,
     ) -> Result<M::Res, CallError<M::Error>> {
-        let (answer, message) = {
-            let (to, answer) = answer::channel::<Result<M::Res, M::Error>>();
-            let reply = Reply { any: AnyReply::caller(to), method: PhantomData };
-            let local = const { &LocalSender { encode_args: encode_args::<M>, bounce: Some(bounce::<M>) } };
-            (answer, Message::new(&M::TABLE.facts.info, Some(local), M::into_msg(args, reply)))
-        };
-        let ended = self.any.call(&M::TABLE.facts, message, &*answer).await;
+        let (to, answer) = answer::channel::<Result<M::Res, M::Error>>();
+        let ended = {
+            let msg = M::into_msg(args, Reply { any: AnyReply::caller(to), method: PhantomData });
+            let local = const { &local_sender::<M>(Some(bounce::<M>)) };
+            let facts = &M::TABLE.facts;
+            let mut message =
+                Message { header: Header::BLANK, info: &facts.info, local: Some(local), msg: Some(msg) };
+            self.any.call(facts, &mut message, &*answer)
+        }
+        .await;
         self.any.result(M::TABLE, ended, &answer)
     }
 
@@ -112,9 +116,17 @@ impl<S: Hosted> GrainRef<S> {
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         // Only a mailbox of this node needs the weight.
         let heap_bytes = if self.any.has_host() { M::heap_bytes(&args) } else { 0 };
-        let local = const { &LocalSender { encode_args: encode_args::<M>, bounce: None } };
+        let local = const { &local_sender::<M>(None) };
         let msg = M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData });
         self.any.tell(Message::new(&M::TABLE.facts.info, Some(local), msg), heap_bytes)
+    }
+}
+
+const fn local_sender<M: HostedMethod>(bounce: Option<fn(Box<Message>, PlatformError)>) -> LocalSender {
+    LocalSender {
+        encode_args: encode_args::<M>,
+        move_to_box: move_to_box::<<M::Service as Hosted>::Msg>,
+        bounce,
     }
 }
 

@@ -50,11 +50,7 @@ impl<M: Method> Reply<M> {
     /// Hands the result over. Only the runtime calls this, after the exit check.
     #[inline]
     pub fn send(self, result: Result<M::Res, CallError<M::Error>>) {
-        match result {
-            Ok(value) => self.any.send(M::TABLE, Ok(value)),
-            Err(CallError::App(error)) => self.any.send(M::TABLE, Err(error)),
-            Err(CallError::Platform(error)) => self.any.fail(error),
-        }
+        self.any.send_or_fail(M::TABLE, result);
     }
 }
 
@@ -102,6 +98,22 @@ impl AnyReply {
             ReplyTo::Wire(to) => to.send((method.encode_result)(result)),
             ReplyTo::Nobody => {}
         }
+    }
+
+    /// As `send`, for a result that may be an error of the platform. Every method's refusal comes here, so it is kept out
+    /// of line, where methods with the same result share it.
+    #[inline(never)]
+    fn send_or_fail<T: Send + 'static, E: Send + 'static>(
+        self,
+        method: &MethodTable<T, E>,
+        result: Result<T, CallError<E>>,
+    ) {
+        let result = match result {
+            Ok(value) => Ok(value),
+            Err(CallError::App(error)) => Err(error),
+            Err(CallError::Platform(error)) => return self.fail(error),
+        };
+        self.send(method, result);
     }
 
     /// As `send`, for a result in wire form.

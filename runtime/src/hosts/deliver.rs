@@ -11,9 +11,9 @@ use crate::{
     Placement,
     activation::{Activation, host::Host, phase::Event, queues::NotTaken},
     calling::{
-        binding::{Activate, Deliver, NotDelivered, Undelivered},
+        binding::{Activate, Deliver, NotDelivered, Unasked, Undelivered},
         header::Header,
-        message::{Blocker, FirstPoll, Message},
+        message::{Blocker, FirstPoll, IntoBox as _, Message},
         origin::frozen,
     },
     turns::run::start_call,
@@ -58,6 +58,22 @@ impl Host {
                 }
             }
         }
+    }
+
+    /// As `deliver_here`, for a call on its caller's stack. That is boxed only if its grain is to be here.
+    pub(super) fn queue_call(
+        &self,
+        found: Option<Arc<Activation>>,
+        key: &Key,
+        message: &mut Message,
+        poll: FirstPoll<'_>,
+    ) -> Result<(), Unasked> {
+        let act = match found {
+            Some(act) => act,
+            None => self.make(key, Activate::IfPreferred, &message.header).map_err(|why| (why, None))?,
+        };
+        self.deliver_here(Some(act), key, message.into_box(), poll, Activate::IfPreferred)
+            .map_err(|(why, message)| (why, Some(message)))
     }
 
     #[inline(never)]
@@ -105,9 +121,9 @@ impl Deliver for Host {
         self.catalog.prefetch(key);
     }
 
-    fn ask(&self, key: &Key, message: Box<Message>, now: BootTime) -> Result<(), Undelivered> {
+    fn ask(&self, key: &Key, message: &mut Message, now: BootTime) -> Result<(), Unasked> {
         if !self.meter.is_short(message.info.id) {
-            return self.deliver(key, message, FirstPoll::Apart(now), Activate::IfPreferred);
+            return self.queue_call(self.catalog.find(key), key, message, FirstPoll::Apart(now));
         }
         let entry = self.catalog.lock(key);
         // The wait may have outlasted the deadline or the lease (R12).
@@ -115,7 +131,7 @@ impl Deliver for Host {
         let Some(act) = entry.get().cloned() else { return self.first_call(entry, key, message, now) };
         drop(entry);
         let Some(grain) = act.take_idle(Event::Woken) else {
-            return self.deliver_here(Some(act), key, message, FirstPoll::Inline(now), Activate::IfPreferred);
+            return self.queue_call(Some(act), key, message, FirstPoll::Inline(now));
         };
         start_call(act, &*self.deps.spawner, grain, message, now);
         Ok(())

@@ -13,8 +13,8 @@ use millet_directory::{Claim, owners::ShardClaim};
 use crate::{
     activation::{Activation, Lease, catalog::Locked, host::Host},
     calling::{
-        binding::{Activate, NotDelivered, Undelivered},
-        message::{FirstPoll, Message},
+        binding::{NotDelivered, Unasked},
+        message::{FirstPoll, IntoBox as _, Message},
     },
     lifecycle::start::{self, Created},
     turns::run::{may_poll_here, start_call, start_created},
@@ -27,17 +27,17 @@ impl Host {
         &self,
         mut entry: Locked<'_>,
         key: &Key,
-        message: Box<Message>,
+        message: &mut Message,
         now: BootTime,
-    ) -> Result<(), Undelivered> {
+    ) -> Result<(), Unasked> {
         let entered = match self.claim_at_once(key, now) {
             ShardClaim::Here(claim) => self.enter(&mut entry, key, claim),
-            ShardClaim::NotHere => return Err((NotDelivered::Elsewhere, message)),
+            ShardClaim::NotHere => return Err((NotDelivered::Elsewhere, None)),
             ShardClaim::Undecided => None,
         };
         drop(entry);
         let Some(act) = entered else {
-            return self.deliver_here(None, key, message, FirstPoll::Inline(now), Activate::IfPreferred);
+            return self.queue_call(None, key, message, FirstPoll::Inline(now));
         };
         let spawner = &*self.deps.spawner;
         let created = start::create_checked(&act);
@@ -48,7 +48,7 @@ impl Host {
                 act.note_taken(0);
                 start_call(act, spawner, grain, message, now);
             }
-            (created, _) => start_created(act, spawner, created, message),
+            (created, _) => start_created(act, spawner, created, message.into_box()),
         }
         Ok(())
     }

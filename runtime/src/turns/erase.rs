@@ -46,7 +46,7 @@ impl<G: Grain> AnyGrain for G {
     fn run_alone(
         mut self: Box<Self>,
         ctx: AnyCtx,
-        mut message: Box<Message>,
+        message: &mut Message,
         began: BootTime,
     ) -> BoxFuture<'static, ()> {
         let (name, msg) = (message.info.name, take(&mut message.msg));

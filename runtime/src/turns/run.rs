@@ -56,7 +56,7 @@ use crate::{
     },
     calling::{
         header::Header,
-        message::{FirstPoll, Message},
+        message::{FirstPoll, IntoBox, Message},
     },
     checks::turn_outlives_caller,
     lifecycle::{
@@ -106,13 +106,13 @@ pub(crate) fn start_call(
     act: Arc<Activation>,
     spawner: &dyn Spawner,
     g: Box<dyn AnyGrain>,
-    message: Box<Message>,
+    message: &mut Message,
     now: BootTime,
 ) {
-    if may_poll_here(spawner) && may_run(&act, &message, now) {
+    if may_poll_here(spawner) && may_run(&act, message, now) {
         poll_here(spawner, act.host.grain.service.name, first_turn(act, g, message, now));
     } else {
-        Activation::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
+        Activation::start_run(act, spawner, Some(g), Some(message.into_box()), FirstPoll::Inline(now));
     }
 }
 
@@ -260,7 +260,7 @@ fn poll_here(spawner: &dyn Spawner, name: &'static str, mut run: BoxFuture<'stat
 fn first_turn(
     act: Arc<Activation>,
     mut g: Box<dyn AnyGrain>,
-    mut message: Box<Message>,
+    mut message: impl IntoBox,
     now: BootTime,
 ) -> BoxFuture<'static, ()> {
     let info = message.info;
@@ -268,8 +268,9 @@ fn first_turn(
     let around = Around::begin(&act, &mut message.header, info.name);
     let ctx = AnyCtx::new(act, message.header.take(), info.shared);
     if !info.shared && around.is_none() && turn_outlives_caller() {
-        return g.run_alone(ctx, message, now);
+        return g.run_alone(ctx, &mut message, now);
     }
+    let message = message.into_box();
     boxed(|| async move {
         let act = ctx.activation();
         let has_panicked = if info.shared {

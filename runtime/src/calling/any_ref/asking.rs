@@ -13,7 +13,7 @@ use crate::calling::{
     answer::{Answer, Receiver},
     binding::{Activate, NotDelivered},
     erased::{MethodFacts, MethodTable},
-    message::{FirstPoll, Message},
+    message::{FirstPoll, IntoBox as _, Message},
     origin::Gate,
     retrying,
     wait::{Local, hear},
@@ -80,7 +80,7 @@ impl AnyRef {
     pub(in crate::calling) fn call<'a>(
         &'a self,
         method: &MethodFacts,
-        mut message: Box<Message>,
+        message: &mut Message,
         answer: &'a Receiver,
     ) -> Call<'a> {
         let to = match self.target() {
@@ -101,7 +101,7 @@ impl AnyRef {
         let has_retries = self.has_retries && (method.is_idempotent_read || (method.is_repeatable)());
         match self.leaves_now() && !has_retries {
             true => self.send(to, message, answer, now),
-            false => Call::Waits(Box::pin(self.send_when_valid(to, message, answer, has_retries))),
+            false => Call::Waits(Box::pin(self.send_when_valid(to, message.into_box(), answer, has_retries))),
         }
     }
 
@@ -171,7 +171,7 @@ impl AnyRef {
     fn send<'a>(
         &'a self,
         to: Target<'a>,
-        message: Box<Message>,
+        message: &mut Message,
         answer: &'a Receiver,
         now: BootTime,
     ) -> Call<'a> {
@@ -179,7 +179,9 @@ impl AnyRef {
         let (method, deadline) = (message.info.id, message.header.deadline);
         let delivered = match self.is_apart {
             false => host.ask(to.key, message, now),
-            true => host.deliver(to.key, message, FirstPoll::Apart(now), Activate::IfPreferred),
+            true => host
+                .deliver(to.key, message.into_box(), FirstPoll::Apart(now), Activate::IfPreferred)
+                .map_err(|(why, message)| (why, Some(message))),
         };
         match delivered.map(|()| answer.answer()) {
             Ok(Some(Answer::Value)) => Call::Answered,
@@ -188,7 +190,9 @@ impl AnyRef {
                 host.note_delivery(method, now);
                 Call::Waits(Box::pin(self.answered_later(to, answer, (now, deadline))))
             }
-            Err((NotDelivered::Elsewhere, message)) => self.send_elsewhere(to, message),
+            Err((NotDelivered::Elsewhere, mut boxed)) => {
+                self.send_elsewhere(to, boxed.as_deref_mut().unwrap_or(message))
+            }
             Err((NotDelivered::Refused(kind), _)) => Call::ended(Ended::Failed((*kind).into())),
         }
     }
@@ -201,7 +205,7 @@ impl AnyRef {
             Answer::Encoded(outcome) => Call::ended(Ended::Encoded(*outcome)),
             Answer::Failed(error) => Call::ended(Ended::Failed(error)),
             Answer::Dropped => Call::ended(Ended::Failed(unanswered().into())),
-            Answer::Back(message) => self.send_elsewhere(to, message),
+            Answer::Back(mut message) => self.send_elsewhere(to, &mut message),
         }
     }
 
@@ -227,7 +231,7 @@ impl AnyRef {
         }
         let deps = &self.binding.deps;
         if !has_retries {
-            return self.send(to, message, answer, deps.clock.boottime()).await;
+            return self.send(to, &mut message, answer, deps.clock.boottime()).await;
         }
         match self.envelope(to, &mut message) {
             Ok(call) => {
@@ -248,8 +252,8 @@ impl AnyRef {
 
     /// Sends the call through the directory, which enforces its deadline.
     #[inline(never)]
-    fn send_elsewhere(&self, to: Target<'_>, mut message: Box<Message>) -> Call<'static> {
-        match self.envelope(to, &mut message) {
+    fn send_elsewhere(&self, to: Target<'_>, message: &mut Message) -> Call<'static> {
+        match self.envelope(to, message) {
             Ok(envelope) => Call::Away(self.binding.deps.call_away(envelope)),
             Err(kind) => Call::ended(Ended::Failed(to.refused(kind))),
         }
