@@ -1,6 +1,6 @@
 //! Bytes of memory per idle grain: integer key, 8-byte value, catalog and allocator included.
 //!
-//! `cargo run --release -p millet-runtime --example idle_bytes -- 1000000`: activates that many grains,
+//! `cargo bench -p millet-runtime --bench idle_bytes -- 1000000`: activates that many grains,
 //! lets each run one turn, and divides the growth of the resident set by their number. Prints one line
 //! for a plain value and one for a `Persistent` one.
 

@@ -1,5 +1,5 @@
 //! Time of one durable append, against a bare write + fdatasync in the same run:
-//! `cargo run --release -p millet-store --example wal_bench [folder]`.
+//! `cargo bench -p millet-store --bench wal -- [folder]`.
 //!
 //! Blocks of both alternate, so that other traffic on the disk meets both. The goal is a ratio of at most
 //! 2 at p50.
@@ -27,7 +27,8 @@ const BLOCKS: usize = 10;
 
 fn main() {
     let temp = tempfile::tempdir().unwrap();
-    let dir = std::env::args().nth(1).map_or_else(|| temp.path().to_owned(), PathBuf::from);
+    // Cargo adds the argument `--bench`.
+    let dir = std::env::args().nth(1).filter(|arg| arg != "--bench").map_or_else(|| temp.path().to_owned(), PathBuf::from);
     RealDisk.create_dir(&dir).unwrap();
     println!("entries of {ENTRY} bytes, {BLOCKS} blocks of {BLOCK} each, folder {}", dir.display());
     for batch in [1, 16, 256] {
