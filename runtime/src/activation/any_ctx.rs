@@ -3,7 +3,7 @@
 
 use std::{
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU8, AtomicU32, Ordering},
     },
     time::Duration,
@@ -11,6 +11,7 @@ use std::{
 
 use millet_commit::{Cause, Try, rules::fault::Fault};
 use millet_core::{Chain, ErrorKind, Frame};
+use parking_lot::Mutex;
 
 use super::{Activation, Lease};
 use crate::{
@@ -31,7 +32,8 @@ pub(crate) struct AnyCtx {
     pub(crate) lent_for: Option<Cause>,
     /// A bit for each [`Note`].
     notes: AtomicU8,
-    origin: OnceLock<Arc<Origin>>,
+    /// Made at the turn's first call. It is no `OnceLock`, which takes 70 instructions more to be filled.
+    origin: Mutex<Option<Arc<Origin>>>,
 }
 
 /// What has happened in a turn.
@@ -49,7 +51,7 @@ pub(crate) enum Note {
 
 impl AnyCtx {
     pub(crate) fn new(act: Arc<Activation>, header: Header, shared: bool) -> Self {
-        Self { act, header, shared, lent_for: None, notes: AtomicU8::new(0), origin: OnceLock::new() }
+        Self { act, header, shared, lent_for: None, notes: AtomicU8::new(0), origin: Mutex::new(None) }
     }
 
     pub(crate) fn lent(act: Arc<Activation>, header: Header, cause: Cause) -> Self {
@@ -62,7 +64,7 @@ impl AnyCtx {
         self.header = header;
         self.shared = false;
         *self.notes.get_mut() = 0;
-        self.origin.take();
+        *self.origin.get_mut() = None;
     }
 
     pub(crate) fn activation(&self) -> &Arc<Activation> {
@@ -98,7 +100,7 @@ impl AnyCtx {
         let has_called = |origin: &Arc<Origin>| {
             origin.calls.load(Ordering::Relaxed) > origin.refused.load(Ordering::Relaxed)
         };
-        self.origin.get().is_some_and(has_called)
+        self.origin.lock().as_ref().is_some_and(has_called)
             || self.has(Note::Acted)
             || self.act.has_called_detached_since(self.header.sent)
     }
@@ -150,32 +152,34 @@ impl AnyCtx {
     }
 
     /// What the turn's calls inherit.
-    pub(crate) fn origin(&self) -> &Arc<Origin> {
-        self.origin.get_or_init(|| {
-            let grain = self.act.id();
-            let frame = Frame { grain: grain.clone(), shared: self.shared };
-            let chain = match self.header.trail.chain() {
-                Chain(None) => Chain(Some(Arc::new([frame]))),
-                callers => callers.with(frame),
-            };
-            // What a reminder's turn calls or tells is not repeated by Millet, and its panics are not excused.
-            let context = self.header.trail.context().filter(|_| !self.is_repeated());
-            Arc::new(Origin {
-                trail: Trail::new(chain, context.cloned()),
-                grain,
-                deadline: self.header.deadline,
-                request: self.header.request,
-                session: self.lease().session.id(),
-                epoch: self.lease().epoch(),
-                fence: Arc::downgrade(&self.act) as _,
-                calls: AtomicU32::new(0),
-                refused: AtomicU32::new(0),
-                ids: match self.running() {
-                    Some(running) => Ids::OfTry(running.clone()),
-                    None if self.act.host.deps.owners.has_old_nodes() => Ids::ByPosition,
-                    None => Ids::ByCallee(Default::default()),
-                },
-            })
+    pub(crate) fn origin(&self) -> Arc<Origin> {
+        self.origin.lock().get_or_insert_with(|| self.new_origin()).clone()
+    }
+
+    fn new_origin(&self) -> Arc<Origin> {
+        let grain = self.act.id();
+        let frame = Frame { grain: grain.clone(), shared: self.shared };
+        let chain = match self.header.trail.chain() {
+            Chain(None) => Chain(Some(Arc::new([frame]))),
+            callers => callers.with(frame),
+        };
+        // What a reminder's turn calls or tells is not repeated by Millet, and its panics are not excused.
+        let context = self.header.trail.context().filter(|_| !self.is_repeated());
+        Arc::new(Origin {
+            trail: Trail::new(chain, context.cloned()),
+            grain,
+            deadline: self.header.deadline,
+            request: self.header.request,
+            session: self.lease().session.id(),
+            epoch: self.lease().epoch(),
+            fence: Arc::downgrade(&self.act) as _,
+            calls: AtomicU32::new(0),
+            refused: AtomicU32::new(0),
+            ids: match self.running() {
+                Some(running) => Ids::OfTry(running.clone()),
+                None if self.act.host.deps.owners.has_old_nodes() => Ids::ByPosition,
+                None => Ids::ByCallee(Default::default()),
+            },
         })
     }
 }

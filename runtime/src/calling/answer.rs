@@ -5,6 +5,7 @@
 
 use std::{
     any::Any,
+    mem::ManuallyDrop,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -71,8 +72,9 @@ impl<T: Send + 'static> AnyReceiver for Receiver<Option<T>> {
 impl Sender {
     /// Sends the result. A caller that has gone away is no error: the turn ran all the same.
     #[inline(always)]
-    pub(crate) fn send_value<T: 'static>(mut self, value: T) {
-        let Some(shared) = self.0.take() else { return };
+    pub(crate) fn send_value<T: 'static>(self, value: T) {
+        // What this leaves behind owns nothing.
+        let Some(shared) = ManuallyDrop::new(self).0.take() else { return };
         let Some(receiver) = <dyn Any>::downcast_ref::<Receiver<Option<T>>>(&*shared) else { wrong_type() };
         let mut state = receiver.state.lock();
         state.value = Some(value);

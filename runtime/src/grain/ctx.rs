@@ -181,11 +181,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Many grains of a type, for one call to each: `ctx.many::<S>(To::all()).each(|grain| async move { … })`.
     pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
-        Many::new(
-            self.any.act.host.deps.binding(ServiceTable::of::<S>()),
-            to,
-            Some(self.any.origin().clone()),
-        )
+        Many::new(self.any.act.host.deps.binding(ServiceTable::of::<S>()), to, Some(self.any.origin()))
     }
 
     /// Calls the grain that [`Routed::key`] names for these arguments.
@@ -260,6 +256,6 @@ impl AnyCtx {
     }
 
     fn any_reference(&self, service: &'static ServiceTable, key: Result<Key, ErrorKind>) -> AnyRef {
-        AnyRef::new(self.act.host.deps.binding(service), key, Some(self.origin().clone()))
+        AnyRef::new(self.act.host.deps.binding(service), key, Some(self.origin()))
     }
 }

@@ -294,7 +294,7 @@ fn first_turn(
 }
 
 /// Puts the grain back after a run's first turn, or returns the rest of the run.
-#[inline]
+#[inline(always)]
 pub(super) fn after_first_turn(
     ctx: AnyCtx,
     g: Box<dyn AnyGrain>,

@@ -113,12 +113,26 @@ impl AnyRef {
         ended: Ended,
         answer: &Receiver<Option<Result<T, E>>>,
     ) -> Result<T, CallError<E>> {
+        if !matches!(ended, Ended::Value) {
+            return self.other_result(method, ended);
+        }
+        // It owns nothing, and its drop code would be a call.
+        std::mem::forget(ended);
+        match answer.take() {
+            Ok(value) => Ok(value),
+            Err(error) => {
+                self.note_refusal(&method.facts.info);
+                Err(CallError::App(error))
+            }
+        }
+    }
+
+    /// As `result`, where the caller's channel has none. Kept apart, so that `result` is short enough to be inlined.
+    #[inline(never)]
+    fn other_result<T, E>(&self, method: &MethodTable<T, E>, ended: Ended) -> Result<T, CallError<E>> {
         let info = &method.facts.info;
         let error = match ended {
-            Ended::Value => match answer.take() {
-                Ok(value) => return Ok(value),
-                Err(error) => CallError::App(error),
-            },
+            Ended::Value => unreachable!("`result` takes a value"),
             Ended::Encoded(outcome) => {
                 let report = |fields| self.note_skipped(info, fields);
                 match skipped::during(|| (method.decode_result)(outcome), report) {
