@@ -7,7 +7,7 @@ use super::{
     stage::{READY, Stage},
 };
 
-const MOVING: &str = "docs/operate/moving.md";
+const MOVING: &str = "docs/operate/restore.md";
 
 /// The chart's CronJob runs by hand and by its schedule, keeps the newest file, and that file is restored.
 pub fn scheduled(stage: &mut Stage<'_>) -> Result<String> {
