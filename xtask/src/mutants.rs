@@ -30,7 +30,7 @@ pub const USAGE: &str =
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
-const FILES: [(&str, &str); 22] = [
+const FILES: [(&str, &str); 24] = [
     ("millet-core", "core/src/epoch.rs"),
     ("millet-core", "core/src/session.rs"),
     ("millet-directory", "directory/src/claims.rs"),
@@ -46,13 +46,15 @@ const FILES: [(&str, &str); 22] = [
     ("millet-runtime", "runtime/src/activation/fence.rs"),
     ("millet-runtime", "runtime/src/checks.rs"),
     ("millet-runtime", "runtime/src/state/loading.rs"),
-    ("millet-runtime", "runtime/src/state/saving.rs"),
+    ("millet-runtime", "runtime/src/state/fields.rs"),
+    ("millet-runtime", "runtime/src/state/save_policy.rs"),
     ("millet-runtime", "runtime/src/activation/owner.rs"),
     ("millet-commit", "runtime/commit/src/rules/*.rs"),
     ("millet-commit", "runtime/commit/src/fields/loading.rs"),
-    ("millet-commit", "runtime/commit/src/fields/staging.rs"),
-    ("millet-commit", "runtime/commit/src/fields/saving.rs"),
-    ("millet-commit", "runtime/commit/src/fields/writing.rs"),
+    ("millet-commit", "runtime/commit/src/fields/retry.rs"),
+    ("millet-commit", "runtime/commit/src/save/encode.rs"),
+    ("millet-commit", "runtime/commit/src/save/direct.rs"),
+    ("millet-commit", "runtime/commit/src/save/store.rs"),
 ];
 
 /// What is asked for.

@@ -8,14 +8,14 @@ use tokio::sync::oneshot;
 use crate::{
     Active, Lent,
     errors::unanswered,
-    fields::{
-        field::{StateOrTable as _, Visitor},
-        staging::Due,
+    fields::field::{StateOrTable as _, Visitor},
+    rules::Timestamp,
+    save::{
+        changes::{Changes, InboxChange},
+        encode::Due,
         undo::Undo,
     },
-    rules::Timestamp,
     state::{Job, Requests},
-    storing::{Changes, InboxChange},
 };
 
 /// What borrowed work needs.

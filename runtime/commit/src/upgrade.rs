@@ -12,7 +12,7 @@ use crate::{
     Node,
     fields::{
         Owner,
-        writing::{is_outage, retry},
+        retry::{is_outage, retry},
     },
 };
 

@@ -26,7 +26,7 @@ use crate::{
     checks::LeaseStatus,
     hooks::End,
     metrics::pace::LONG,
-    state::saving,
+    state::save_policy,
     tasks::DEPTH,
     unwind::caught_now,
 };
@@ -146,8 +146,8 @@ impl AnyCtx {
             self.note_cause(g, method.name);
         }
         if is_discarded {
-            Box::pin(saving::discard_turn(&self.act, g)).await;
-        } else if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
+            Box::pin(save_policy::discard_turn(&self.act, g)).await;
+        } else if let Err(kind) = save_policy::settle(&self.act, g, self.header.deadline).await {
             // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
             let why = match kind {
                 ErrorKind::Unknown { why } => why,

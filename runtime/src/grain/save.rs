@@ -1,15 +1,15 @@
 //! Saves that a turn asks for before its end, and the cause that its changes get in the grain's history.
 
-use millet_commit::{
-    fields::{field::Fields, staging::Due},
-    history::Cause,
-};
+use millet_commit::{fields::field::Fields, history::Cause, save::encode::Due};
 use millet_core::{BoxFuture, PlatformError};
 
 use crate::{
     Ctx, Grain, Persistent, Storable,
     activation::{any_ctx::AnyCtx, any_grain::AnyGrain},
-    state::saving::{fields, has_sent, save_now, staged},
+    state::{
+        fields::fields,
+        save_policy::{has_sent, save_now, staged},
+    },
 };
 
 impl<T: Storable> Persistent<T> {

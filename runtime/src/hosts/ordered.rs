@@ -1,7 +1,7 @@
 //! What a host does for an operator who reads or replaces a stored state.
 
 use bytes::Bytes;
-use millet_commit::fields::field::Visitor;
+use millet_commit::fields::{field::Visitor, retry::answered};
 use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
 
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     lifecycle::start,
     state::{
         edit::{fits, named, writable},
-        saving, writing,
+        fields,
     },
     unwind::caught_now,
 };
@@ -48,9 +48,9 @@ impl Host {
         Box::pin(async move {
             let grain = GrainId::new(self.ty.clone(), key.clone());
             let mut all = Vec::new();
-            for slot in self.sample(key, saving::slots)? {
+            for slot in self.sample(key, fields::slots)? {
                 let name = slot.name;
-                let stored = writing::answered(slot.store.look(&grain, name)).await;
+                let stored = answered(slot.store.look(&grain, name)).await;
                 let stored = stored.map_err(|e| format!("state {name:?}: {e}"))?;
                 let problem = self.sample(key, |g| fits(g, name, stored.value.as_ref()))?.err();
                 all.push(StoredState { name, version: stored.version, value: stored.value, problem });
@@ -61,14 +61,14 @@ impl Host {
 
     pub(crate) fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
         let checked = self.sample(key, |g| {
-            named(&saving::slots(g), &write.state)?;
+            named(&fields::slots(g), &write.state)?;
             writable(g, write).map_err(NotWritten::Unfit)
         });
         checked.map_err(|why| NotWritten::Refused(ErrorKind::ActivateFailed { why }))?
     }
 
     pub(crate) fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String> {
-        self.sample(key, |g| saving::visit(g, see))
+        self.sample(key, |g| fields::visit(g, see))
     }
 
     /// Whether a grain that was created here has declared a former name or a version.

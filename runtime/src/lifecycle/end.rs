@@ -22,7 +22,7 @@ use crate::{
     },
     calling::{header::Header, message::FirstPoll},
     checks::LeaseStatus,
-    state::saving,
+    state::{fields, save_policy},
     unwind::caught,
 };
 
@@ -70,7 +70,7 @@ pub(crate) async fn activation_failed(act: &Arc<Activation>, mut kind: ErrorKind
 pub(crate) async fn deactivate(act: &Arc<Activation>, mut g: Box<dyn AnyGrain>, reason: EndReason) {
     act.go(Event::Ending);
     // Whatever ends it, the turns that were staged before get their commit and their answers.
-    let reason = match saving::staged(&**act).await {
+    let reason = match save_policy::staged(&**act).await {
         Err(_) if reason.is_orderly() => EndReason::SaveFailed,
         Ok(()) | Err(_) => reason,
     };
@@ -193,7 +193,7 @@ async fn deactivate_and_save(act: &Arc<Activation>, g: &mut dyn AnyGrain, reason
     }
     let saved = async {
         ctx.note_cause(g, "(ending)");
-        saving::flush(act, g).await
+        save_policy::flush(act, g).await
     };
     save_caught(act, saved).await.err().unwrap_or(reason)
 }
@@ -209,7 +209,7 @@ async fn wait_for_work(act: &Activation) {
 
 /// R28: what was not saved is dropped, counted and logged.
 pub(crate) fn count_dirty(act: &Activation, g: &mut dyn AnyGrain, reason: EndReason) -> u64 {
-    let dirty = run_caught(act, "persist", || saving::dirty_count(g)).unwrap_or(0);
+    let dirty = run_caught(act, "persist", || fields::dirty_count(g)).unwrap_or(0);
     if dirty > 0 {
         act.host.deps.counters.dirty_dropped.add(dirty);
         tracing::warn!(grain = %act.id(), states = dirty, %reason, "changed states dropped unsaved");

@@ -17,7 +17,7 @@ use crate::{
         Activation, any_grain::AnyGrain, cold::TimerCall, off_turn::PackedTimer, panics::run_caught,
     },
     grain::method_timer,
-    state::saving::visit,
+    state::fields::visit,
     unwind::{caught_now, panic_message},
 };
 

@@ -22,7 +22,7 @@ use crate::{
     calling::header::Header,
     checks::LeaseStatus,
     grain::create::CannotCreate,
-    state::{edit, loading, saving},
+    state::{edit, fields, loading, save_policy},
     unwind::{Caught, caught_now, panic_message},
 };
 
@@ -121,7 +121,7 @@ async fn arrive(
     }
     let (fresh, _) = create(&act.key, &act.host).map_err(failed)?;
     drop_caught(act, std::mem::replace(g, fresh));
-    let slots = saving::slots(&mut **g);
+    let slots = fields::slots(&mut **g);
     loading::load(act, &mut **g, &slots).await?;
     Ok(None)
 }
@@ -173,7 +173,7 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
 pub(crate) fn create_checked(act: &Activation) -> Result<Created, String> {
     let (mut grain, declared) = create(&act.key, &act.host)?;
     let checked = caught_now(|| {
-        let slots = saving::slots(&mut *grain);
+        let slots = fields::slots(&mut *grain);
         check_slots(&declared, &slots).map(|()| slots)
     });
     match checked.unwrap_or_else(|panic| Err(panic.in_hook("persist"))) {
@@ -226,8 +226,10 @@ async fn run_activate(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<Boo
         return Err(failed("a save made by `activate` failed".into()));
     }
     ctx.note_cause(g, "(being activated)");
-    if g.is_dirty() || saving::has_sent(act) {
-        Box::pin(saving::settle(act, g, ctx.header.deadline)).await.map_err(|e| failed(e.to_string()))?;
+    if g.is_dirty() || save_policy::has_sent(act) {
+        Box::pin(save_policy::settle(act, g, ctx.header.deadline))
+            .await
+            .map_err(|e| failed(e.to_string()))?;
     }
     Ok(now)
 }

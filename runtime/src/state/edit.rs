@@ -3,17 +3,17 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use millet_commit::{OperatorWrite, fields::Owner as _};
+use millet_commit::{
+    OperatorWrite,
+    fields::{Owner as _, loading::load_into, retry::answered},
+    save,
+};
 use millet_core::{
     BootTime, ErrorKind, Sender,
     store::{TableHeader, Version, Write, remove_rows},
 };
 
-use super::{
-    loading,
-    saving::{load_into, visit},
-    writing,
-};
+use super::{fields::visit, loading};
 use crate::{
     Detached, GrainFilter,
     activation::{
@@ -100,13 +100,13 @@ async fn written(
         .map_err(|panic| NotWritten::Refused(ErrorKind::ActivateFailed { why: panic.in_hook("persist") }))?
         .map_err(NotWritten::Unfit)?;
     let written = match stored.value.as_deref().and_then(TableHeader::decode) {
-        None => writing::write(act, slot, stored.version, write.value.as_ref(), until).await,
+        None => save::store::write(act, slot, stored.version, write.value.as_ref(), until).await,
         Some(_) if write.value.is_some() => return Err(NotWritten::Unfit(IS_TABLE.into())),
         Some(_) => {
             let (token, shard) = (act.token(), act.shard());
             let table = Write { grain: &act.id(), slot: slot.name, shard, token, version: stored.version };
             act.host.mark_unsettled(&act.key);
-            let removed = writing::answered(remove_rows(&*slot.store, table)).await;
+            let removed = answered(remove_rows(&*slot.store, table)).await;
             removed.map(|(version, _)| version).map_err(|e| ErrorKind::Unknown { why: e.to_string() })
         }
     };

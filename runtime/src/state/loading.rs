@@ -6,7 +6,7 @@ use millet_commit::fields::loading;
 pub(crate) use millet_commit::fields::loading::open;
 use millet_core::{ErrorKind, limits, model::Ownership};
 
-use super::saving::fields;
+use super::fields::fields;
 use crate::activation::{Activation, any_grain::AnyGrain, slots::Slot};
 
 /// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`.

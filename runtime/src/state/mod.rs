@@ -3,9 +3,8 @@
 //! `show` and `edit` let operators read and replace it.
 
 pub(crate) mod edit;
+pub(crate) mod fields;
 pub(crate) mod loading;
 pub(crate) mod persistent;
-pub(crate) mod saving;
+pub(crate) mod save_policy;
 pub(crate) mod show;
-
-pub(crate) use millet_commit::fields::writing;

@@ -1,6 +1,6 @@
 //! A piece of grain state that is kept in a store, and the visitor that finds all of them.
 //!
-//! `Mode` says when a state is saved. `saving` does the writing.
+//! `Mode` says when a state is saved. `save_policy` acts on it.
 
 use std::{
     fmt,

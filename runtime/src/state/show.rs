@@ -1,6 +1,6 @@
 //! Shows the states of an active grain to an operator, between two turns.
 
-use super::saving;
+use super::fields;
 use crate::{
     activation::{
         Activation,
@@ -25,7 +25,7 @@ pub(crate) fn show(act: &Activation, g: &mut dyn AnyGrain, look: Look) {
     }
     let seen = caught_now(|| {
         let (mut shown, mut left) = (Shown::default(), STATES_SHOWN);
-        saving::visit(g, |state| {
+        fields::visit(g, |state| {
             let name = state.slot().name;
             if state.slot().is_secret() {
                 return shown.notes.push(format!("state {name:?} is secret"));

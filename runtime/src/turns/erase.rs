@@ -14,7 +14,7 @@ use crate::{
         source::Source,
     },
     calling::{erased::take, message::Message, service::ServiceTable},
-    state::saving::needs_save,
+    state::save_policy::needs_save,
 };
 
 impl GrainTable {

@@ -27,7 +27,7 @@ use crate::{
         header::{Header, Trail},
         wire_reply::unanswered,
     },
-    state::saving,
+    state::{fields, save_policy},
     unwind::{caught, caught_now},
 };
 
@@ -43,7 +43,7 @@ pub(super) fn lend<'a>(
         let mut lent = LentGrain { act, g, has_more, has_panicked: false };
         let served = caught(async {
             act.active().serve(&mut lent).await;
-            saving::arm_purge(act, lent.g);
+            save_policy::arm_purge(act, lent.g);
         });
         if let Err(panic) = served.await {
             // A transaction may have its changes (T2).
@@ -130,7 +130,7 @@ impl LentGrain<'_> {
 
 impl Lent for LentGrain<'_> {
     fn visit(&mut self, see: Visitor<'_>) {
-        saving::visit(self.g, see);
+        fields::visit(self.g, see);
     }
 
     fn run(&mut self, call: Envelope, cause: Cause, running: Option<Arc<Try>>) -> BoxFuture<'_, Finished> {
@@ -143,7 +143,11 @@ impl Lent for LentGrain<'_> {
     }
 
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>> {
-        if self.g.is_dirty() { Box::pin(saving::flush(self.act, self.g)) } else { Box::pin(async { Ok(()) }) }
+        if self.g.is_dirty() {
+            Box::pin(save_policy::flush(self.act, self.g))
+        } else {
+            Box::pin(async { Ok(()) })
+        }
     }
 
     fn is_wanted(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::{
     },
     calling::header::Header,
     checks::LeaseStatus,
-    state::{saving, show},
+    state::{save_policy, show},
     unwind::caught,
 };
 
@@ -86,7 +86,7 @@ async fn system_item(
         System::Flush => {
             act.flush_fired();
             may_start(act).await?;
-            Box::pin(save_caught(act, saving::flush_and_purge(act, g))).await
+            Box::pin(save_caught(act, save_policy::flush_and_purge(act, g))).await
         }
         System::WorkPanicked(panic) => {
             answer_panic(act, panic, "(spawned work)");
@@ -138,10 +138,10 @@ async fn background_turn(
     }
     let needs_save = || {
         ctx.note_cause(g, "(timer or continuation)");
-        g.is_dirty() || saving::note_turn(act)
+        g.is_dirty() || save_policy::note_turn(act)
     };
     if !run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
         return Ok(());
     }
-    Box::pin(save_caught(act, saving::settle(act, g, ctx.header.deadline))).await
+    Box::pin(save_caught(act, save_policy::settle(act, g, ctx.header.deadline))).await
 }

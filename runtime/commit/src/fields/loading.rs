@@ -15,9 +15,9 @@ use crate::fields::{
     key::Span,
     owner::Owner,
     reading::Cursor,
+    retry::{is_outage, retry},
     slots::Slot,
     stored::panic_as_error,
-    writing::{is_outage, retry},
 };
 
 /// Loads every field, given in the order of `slots`. Unless `reopen` is set, a shard's floor guards them, and they are

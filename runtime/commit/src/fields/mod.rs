@@ -19,26 +19,22 @@ pub mod field;
 mod filter;
 mod key;
 pub mod loading;
-mod moves;
+pub(crate) mod moves;
 mod owner;
 mod paged;
 mod paging;
 mod pairing;
-pub mod purging;
 mod reading;
+pub mod retry;
 mod rows;
-pub mod saving;
 mod scanning;
 pub mod slots;
-pub mod staging;
 pub mod stored;
 #[cfg(test)]
 mod tests;
-pub(crate) mod undo;
 mod unstored;
 mod versions;
 mod whole;
-pub mod writing;
 
 pub use key::RowKey;
 pub(crate) use key::show as show_key;

@@ -21,10 +21,10 @@ use crate::fields::{
     key::Span,
     owner::Owner,
     paging::Paging,
+    retry::{is_outage, retry},
     rows::{CLEARED_ROWS, HELD_BYTES, Pair, Rows},
     slots::Slot,
     unstored::Unstored,
-    writing::{is_outage, retry},
 };
 
 /// Reads of single rows that one call has under way.

@@ -416,7 +416,7 @@ impl Rows {
         self.is_cleared = false;
     }
 
-    /// Whether [`purge_some`](crate::fields::purging::purge_some) has work.
+    /// Whether [`purge_some`](crate::save::purge::purge_some) has work.
     pub fn needs_purge(&self) -> bool {
         self.purge_from.is_some()
     }

@@ -88,7 +88,7 @@ impl Slot {
         self.is_unchecked.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_checked_in(&self, store: &Arc<dyn StateStore>) -> bool {
+    pub(crate) fn is_checked_in(&self, store: &Arc<dyn StateStore>) -> bool {
         Arc::ptr_eq(&self.store, store) && !self.is_unchecked.load(Ordering::Relaxed)
     }
 

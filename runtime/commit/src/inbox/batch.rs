@@ -14,11 +14,11 @@ use super::work::{Entry, Next, UNREADABLE, Work};
 use crate::{
     Active, Cause,
     errors::reason,
-    fields::undo::Undo,
     loan::Loan,
     message::{FORGET, Message, Parked},
     once::OnRefusal,
     rules::{fault::Fault, plan::Step},
+    save::undo::Undo,
     state::Reader,
 };
 

@@ -11,8 +11,8 @@ use crate::{
     Active,
     loan::Needs,
     rules::deaths::{self, ACTIVATION, Count, Counts},
+    save::changes::InboxChange,
     state::Reader,
-    storing::InboxChange,
 };
 
 impl Active {

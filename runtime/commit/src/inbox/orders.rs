@@ -9,7 +9,7 @@ use crate::{
     message::{Message, OnDrop},
     node::reading::FIRST_PARKED,
     rules::{deaths::ACTIVATION, millis},
-    storing::InboxChange,
+    save::changes::InboxChange,
     wire::{Kind, Order, Verb, decode},
 };
 

@@ -6,7 +6,7 @@ use millet_core::{
 };
 
 use super::Node;
-use crate::fields::writing::answered;
+use crate::fields::retry::answered;
 
 /// No parked message has a lower id, and no other message a higher one.
 pub const FIRST_PARKED: MessageId = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };

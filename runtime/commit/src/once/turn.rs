@@ -10,14 +10,15 @@ use super::players::Player;
 use crate::{
     Active, Cause, Counter, Finished, Retry,
     errors::{fail, reason, unanswered},
-    fields::{
-        staging::{self, Due, Staged},
-        stored::panic_as_error,
-        undo::Undo,
-        writing::TURN,
-    },
+    fields::stored::panic_as_error,
     loan::{Loan, Needs},
     rules::{fault::Fault, ids},
+    save::{
+        self,
+        encode::{Due, Staged},
+        store::TURN,
+        undo::Undo,
+    },
     state::{Record, RequestKey},
     wire::{Returned, decode, encode},
 };
@@ -253,7 +254,7 @@ impl Loan<'_> {
     }
 
     fn has_changed(&mut self, undo: &Undo) -> bool {
-        let staged = staging::encode(&mut self.fields(), Due::Since(undo), None);
+        let staged = save::encode::encode(&mut self.fields(), Due::Since(undo), None);
         !self.active.state().sent.0.is_empty()
             || staged.map_or(true, |staged| staged.iter().any(Staged::is_change))
     }

@@ -16,8 +16,7 @@ use crate::{
     Active, Cause,
     fields::{
         field::{Field, Fields},
-        saving,
-        writing::{is_outage, retry},
+        retry::{is_outage, retry},
     },
     history::{
         self, Entry,
@@ -28,7 +27,7 @@ use crate::{
     message::Message,
     once,
     rules::{Timestamp, is_change},
-    storing::Changes,
+    save::{changes::Changes, direct},
 };
 pub use operator::OperatorWrite;
 
@@ -136,7 +135,7 @@ impl Active {
             }
             parts.push(recorder.part(&source, &mut draft));
             let unfit = |why| ErrorKind::Aborted { why: format!("with its history, {why}") };
-            saving::check(parts).map_err(unfit)?;
+            direct::check(parts).map_err(unfit)?;
             changes.recorded = Some(Box::new(Recorded { journal, recorder: held, draft }));
             Ok(())
         }))

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::fields::writing::answered;
+use crate::fields::retry::answered;
 use futures::future::try_join_all;
 use millet_core::{
     GrainType,

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::fields::writing::answered;
+use crate::fields::retry::answered;
 use crate::{Node, inbox::HORIZON};
 use futures::future::join3;
 use millet_core::{

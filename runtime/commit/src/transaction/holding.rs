@@ -14,7 +14,7 @@ use crate::{
     Active, Cause,
     active::queue::Taken,
     errors::fail,
-    fields::{cargo::Cargo, field::try_each, undo::Undo},
+    fields::{cargo::Cargo, field::try_each},
     history::journal::{Recorded, next_versions},
     loan::{Loan, Needs},
     once::{OnRefusal, without_answers},
@@ -26,8 +26,8 @@ use crate::{
         lock::Step,
         members::{Abort, Member, Members, Standing},
     },
+    save::{changes::check_store, undo::Undo},
     state::{Joining, LockRequest},
-    storing::check_store,
 };
 
 /// How often a held grain looks whether its verdict can still come.

@@ -17,14 +17,15 @@ use millet_core::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::fields::{
-    Owner, PagedTable, RowKey, Table,
-    field::{Fields, StateOrTable},
-    loading, purging, saving,
-    slots::Slot,
-    staging::Due,
-    stored::RowValue,
-    writing,
+use crate::{
+    fields::{
+        Owner, PagedTable, RowKey, Table,
+        field::{Fields, StateOrTable},
+        loading,
+        slots::Slot,
+        stored::RowValue,
+    },
+    save::{direct, encode::Due, purge, store},
 };
 
 const SESSION: SessionId = SessionId(1);
@@ -80,17 +81,17 @@ impl Bench {
 
     pub(super) async fn save(&self, table: &mut (dyn StateOrTable + Send)) -> Result<(), ErrorKind> {
         let until = self.now().after(limits::DEFAULT_DEADLINE);
-        saving::save(self, &mut |see| see(table.as_state_or_table()), Due::Through, until).await.map(drop)
+        direct::save(self, &mut |see| see(table.as_state_or_table()), Due::Through, until).await.map(drop)
     }
 
     pub(super) async fn purge(&self, table: &mut (dyn StateOrTable + Send)) -> Result<bool, ErrorKind> {
-        purging::purge_some(self, &mut |see| see(table.as_state_or_table())).await
+        purge::purge_some(self, &mut |see| see(table.as_state_or_table())).await
     }
 
     /// Replaces the table's header.
     pub(super) async fn set_value(self: &Arc<Self>, value: Bytes) {
         let version = loading::open(&**self, &self.slot(), BootTime::NEVER).await.unwrap().version;
-        writing::write(&**self, &self.slot(), version, Some(&value), BootTime::NEVER).await.unwrap();
+        store::write(&**self, &self.slot(), version, Some(&value), BootTime::NEVER).await.unwrap();
     }
 
     pub(super) fn fail_after(&self, passing: usize, failing: usize, error: StoreError) {

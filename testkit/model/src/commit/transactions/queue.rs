@@ -1,4 +1,5 @@
-//! What fills and empties a node's queue, as in the product's `pipeline.rs`, `transaction/handing.rs` and `sending.rs`.
+//! What fills and empties a node's queue, as in the product's `save/queued.rs`, `transaction/handing.rs` and
+//! `save/queue_driver.rs`.
 
 use std::sync::Arc;
 

@@ -9,14 +9,17 @@ use millet_core::{
 };
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::{
+    direct,
+    encode::{self, Due, Staged},
+    store::{self, Request},
+};
 use crate::{
     Active, Counter,
     fields::{
         field::{Digest, Field, Fields},
-        loading, saving,
+        loading,
         slots::Slot,
-        staging::{self, Due, Staged},
-        writing::{self, Request},
     },
     history::journal::Recorded,
     rules::{Timestamp, deaths::Counts, is_change},
@@ -60,7 +63,7 @@ impl Active {
     ) -> Result<Changes, ErrorKind> {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
         let (store, grain) = (self.node().store().map_err(unfit)?, owner.grain());
-        let mut staged = staging::encode(fields, due, Some(store)).map_err(unfit)?;
+        let mut staged = encode::encode(fields, due, Some(store)).map_err(unfit)?;
         staged.retain(|one| one.is_change() || Arc::ptr_eq(&one.slot.store, store));
         for one in &mut staged {
             check_store(&one.slot, store).map_err(unfit)?;
@@ -68,7 +71,7 @@ impl Active {
                 self.compare_in_memory(fields, one);
             }
         }
-        if let Some(prepared) = staging::prepare(owner, fields, &mut staged) {
+        if let Some(prepared) = encode::prepare(owner, fields, &mut staged) {
             prepared.await?;
         }
         let mut parts: Vec<_> = staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect();
@@ -86,7 +89,7 @@ impl Active {
             parts.insert(carrier, part);
         }
         let needs_commit = carrier.is_some() || staged.iter().any(|one| one.seems_stored);
-        saving::check(&parts).map_err(unfit)?;
+        direct::check(&parts).map_err(unfit)?;
         let mut changes = Changes { parts, needs_commit, recorded: None };
         if let Some(recorded) = self.record(fields, &mut changes, transaction) {
             recorded.await?;
@@ -170,7 +173,7 @@ impl Active {
     /// Sends a commit under this activation's lease, and wakes its receivers (T11). Every error but `Unknown` is certain.
     pub(crate) async fn store(&self, commit: &Commit, until: BootTime) -> Result<(), StoreError> {
         let (node, store) = (self.node(), self.node().store().map_err(StoreError::Invalid)?);
-        let result = writing::store(self.owner(), &**store, Request::Commit(commit), until).await.map(drop);
+        let result = store::store(self.owner(), &**store, Request::Commit(commit), until).await.map(drop);
         let sent =
             || commit.parts().iter().flat_map(Part::sent).filter(|sent| sent.due_ms != MessageId::NEVER_MS);
         if result.is_ok() {

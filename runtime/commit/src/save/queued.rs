@@ -12,18 +12,18 @@ use millet_core::{
 };
 use tokio::sync::oneshot;
 
+use super::{
+    changes::{Changes, InboxChange},
+    encode::Due,
+    store::{TURN, failure},
+};
 use crate::{
     Active, Commits,
     active::queue::{Place, Released},
     errors::{reason, unanswered},
-    fields::{
-        field::Fields,
-        staging::Due,
-        writing::{TURN, failure},
-    },
+    fields::field::Fields,
     rules::queue::Ticket,
     state::Output,
-    storing::{Changes, InboxChange},
 };
 
 /// With more commits than these waiting or under way, the next turn waits.

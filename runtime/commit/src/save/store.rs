@@ -3,23 +3,19 @@
 //! Every store that an activation writes to was opened when it started (R25). A write with an unknown outcome ends the
 //! activation (R3).
 
-use std::{any::Any, panic::AssertUnwindSafe, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use millet_core::{
     BootTime, ErrorKind,
     control::{Point, reached},
     store::{Commit, StateStore, StoreError, Version, Write},
-    wait::Backoff,
 };
 
-pub use super::stored::panic_as_error;
-use super::{owner::Owner, slots::Slot, stored::panic_message};
-use crate::{rules::fault::Fault, tries::Try};
+use crate::fields::{Owner, retry::retry, slots::Slot};
 
-/// While a store is unavailable. A failover of the built-in store takes up to 2.5 s.
-const BACKOFF: Backoff = Backoff::from_millis(20, 500);
+/// Log filters select saves by the prefix `millet_commit::fields`, or by its alias `millet_table`.
+const LOG_TARGET: &str = "millet_commit::fields::writing";
 /// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
 /// What errors call a turn's changes.
@@ -34,32 +30,6 @@ pub(crate) enum Request<'a> {
     Commit(&'a Commit),
     /// It may fail with `Unsupported`, after which it may still arrive.
     CommitIfSupported(&'a Commit),
-}
-
-/// Asks a store until it answers, or fails with an error that may not pass, or `until` is near.
-pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
-    owner: &dyn Owner,
-    until: BootTime,
-    ask: impl Fn() -> F,
-    mut may_pass: impl FnMut(&StoreError) -> bool,
-) -> Result<T, StoreError> {
-    let mut backoff = BACKOFF;
-    loop {
-        let error = match answered(ask()).await {
-            Err(error) if may_pass(&error) => error,
-            answer => return answer,
-        };
-        // Boxed, to keep the future of every save small.
-        if owner.has_ended() || !Box::pin(owner.pause(backoff.pause(), until)).await {
-            Try::running().inspect(|running| running.note(Fault::Blocked));
-            return Err(error);
-        }
-    }
-}
-
-/// Whether a request that is safe to repeat should be.
-pub(crate) fn is_outage(error: &StoreError) -> bool {
-    matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_))
 }
 
 /// Writes under the activation's lease. Returns the new version of a single state. Every error but `Unknown` and
@@ -127,19 +97,8 @@ pub(crate) fn failed(owner: &dyn Owner, kind: ErrorKind) -> ErrorKind {
         kind => ErrorKind::Unknown { why: crate::errors::reason(kind) },
     };
     owner.fail(&kind);
-    tracing::warn!(grain = %owner.grain(), error = %kind, "save failed; the activation ends");
+    tracing::warn!(target: LOG_TARGET, grain = %owner.grain(), error = %kind, "save failed; the activation ends");
     kind
-}
-
-/// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
-/// an activation that never ends.
-pub fn answered<T>(
-    call: impl Future<Output = Result<T, StoreError>> + Send,
-) -> impl Future<Output = Result<T, StoreError>> + Send {
-    let panicked = |panic: Box<dyn Any + Send>| {
-        Err(StoreError::Unknown(format!("the store panicked: {}", panic_message(&*panic))))
-    };
-    AssertUnwindSafe(call).catch_unwind().map(move |answer| answer.unwrap_or_else(panicked))
 }
 
 /// Whether nothing was written. `Unknown`, and whatever a newer store may say, is not definite.

@@ -8,14 +8,13 @@ use millet_core::{
     store::{Change, Part, RowChange, StateStore, TableHeader, Version},
 };
 
-use super::{
+use super::{purge::purge_all, store::failed, undo::Undo};
+use crate::fields::{
+    Owner,
     field::{Digest, Field, Fields, Mode, try_each, with_field},
-    loading,
-    owner::Owner,
-    purging::purge_all,
+    loading, moves,
+    retry::answered,
     slots::Slot,
-    undo::Undo,
-    writing::{answered, failed},
 };
 
 /// Which changed fields go into a commit, beside those whose `save` or `clear` was called.
@@ -56,7 +55,7 @@ pub(crate) fn encode(
     due: Due<'_>,
     checked: Option<&Arc<dyn StateStore>>,
 ) -> Result<Vec<Staged>, String> {
-    super::moves::follow(fields)?;
+    moves::follow(fields)?;
     let mut staged = Vec::with_capacity(4);
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {

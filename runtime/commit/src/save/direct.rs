@@ -11,11 +11,16 @@ use millet_core::{
 };
 
 use super::{
-    field::{Fields, with_field},
-    owner::Owner,
-    staging::{self, Due, Staged},
-    writing::{InDoubt, Request, TURN, failed, failure, store, write},
+    encode::{self, Due, Staged},
+    store::{InDoubt, Request, TURN, failed, failure, store, write},
 };
+use crate::fields::{
+    Owner,
+    field::{Fields, with_field},
+};
+
+/// Log filters select saves by the prefix `millet_commit::fields`, or by its alias `millet_table`.
+const LOG_TARGET: &str = "millet_commit::fields::saving";
 
 /// Saves the changed fields that are due. Returns whether a table was among them.
 ///
@@ -30,9 +35,9 @@ pub async fn save(
     until: BootTime,
 ) -> Result<bool, ErrorKind> {
     let unfit = |why| ErrorKind::Unknown { why: format!("{TURN} was not saved: {why}") };
-    let mut staged = staging::encode(fields, due, None).map_err(|why| failed(owner, unfit(why)))?;
+    let mut staged = encode::encode(fields, due, None).map_err(|why| failed(owner, unfit(why)))?;
     staged.iter().try_for_each(check_size).map_err(|kind| failed(owner, kind))?;
-    if let Some(prepared) = staging::prepare(owner, fields, &mut staged) {
+    if let Some(prepared) = encode::prepare(owner, fields, &mut staged) {
         prepared.await?;
     }
     let saved = match &mut staged[..] {
@@ -117,7 +122,10 @@ async fn save_together(owner: &dyn Owner, staged: &mut [Staged], until: BootTime
     };
     let names = staged.iter().map(|one| one.slot.name).collect();
     if let Some(states) = staged[0].slot.untold(&why.replace(char::is_numeric, ""), &names) {
-        tracing::warn!(grain = %owner.grain(), states, why, "a turn's states are saved one by one, not atomically");
+        tracing::warn!(
+            target: LOG_TARGET,
+            grain = %owner.grain(), states, why, "a turn's states are saved one by one, not atomically"
+        );
     }
     // A try of the commit may still arrive, until a version has risen.
     for one in staged {

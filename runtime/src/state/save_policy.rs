@@ -2,44 +2,21 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_commit::Resident as _;
-pub(crate) use millet_commit::fields::loading::load_into;
-use millet_commit::fields::{
-    Owner,
-    field::{Field, Fields, Mode, Visitor},
-    purging::purge_some,
-    saving::save,
-    staging::Due,
+use millet_commit::{
+    Resident as _,
+    fields::{
+        Owner,
+        field::{Field, Fields, Mode},
+    },
+    save::{direct, encode::Due, purge::purge_some},
 };
 use millet_core::{BootTime, ErrorKind, limits};
 
-use crate::activation::{Activation, any_grain::AnyGrain, slots::Slot};
+use super::fields::{fields, visit};
+use crate::activation::{Activation, any_grain::AnyGrain};
 
 /// Between two pages of the removal of a cleared table's rows. Calls run meanwhile.
 const PURGE_PAUSE: Duration = Duration::from_millis(10);
-
-pub(crate) fn visit(g: &mut dyn AnyGrain, mut see: impl FnMut(&mut dyn Field)) {
-    g.persist(&mut see);
-}
-
-/// A grain's states and tables, as `millet-commit` takes them.
-pub(crate) fn fields(g: &mut dyn AnyGrain) -> impl FnMut(Visitor<'_>) + Send {
-    |see| g.persist(see)
-}
-
-/// Every visited slot, in order.
-pub(crate) fn slots(g: &mut dyn AnyGrain) -> Vec<Arc<Slot>> {
-    let mut found = Vec::new();
-    visit(g, |f| found.push(f.slot().clone()));
-    found
-}
-
-/// How many states differ from the store.
-pub(crate) fn dirty_count(g: &mut dyn AnyGrain) -> u64 {
-    let mut n = 0;
-    visit(g, |f| n += u64::from(f.dirty()));
-    n
-}
 
 /// Whether a turn that ends now has to save this field, or to arm its flush.
 #[inline]
@@ -74,7 +51,7 @@ pub(crate) async fn save_now(
     if act.has_history() {
         return act.active().save(fields, due).await;
     }
-    save(&**act, fields, due, until).await.map(drop)
+    direct::save(&**act, fields, due, until).await.map(drop)
 }
 
 /// Has the rows of cleared tables removed, if a commit has left any.
@@ -113,7 +90,7 @@ pub(crate) async fn settle(
             staged(&**act).await
         };
     }
-    let has_tables = save(&**act, &mut fields(g), Due::Through, until).await?;
+    let has_tables = direct::save(&**act, &mut fields(g), Due::Through, until).await?;
     if has_tables {
         arm_purge(act, g);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millet_core::{sabotage, store::Part};
 
-use super::{
+use crate::fields::{
     field::{Digest, Field, Fields, try_each},
     slots::Slot,
 };

@@ -11,11 +11,12 @@ use millet_core::{
     store::{Change, Commit, Part, RowRange, TableHeader, Version},
 };
 
+use super::store::{InDoubt, Request, failed, failure, store};
 use crate::fields::{
+    Owner,
     field::Fields,
-    owner::Owner,
+    retry::{is_outage, retry},
     slots::Slot,
-    writing::{InDoubt, Request, failed, failure, is_outage, retry, store},
 };
 
 /// Removes one page of a table that the activation has cleared. False if there was nothing to do.

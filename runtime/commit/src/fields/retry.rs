@@ -1,0 +1,49 @@
+//! The retry loop of an activation's reads and writes: exponential backoff, until a deadline or the end of its lease.
+
+use std::{any::Any, panic::AssertUnwindSafe};
+
+use futures::FutureExt as _;
+use millet_core::{BootTime, store::StoreError, wait::Backoff};
+
+use super::{owner::Owner, stored::panic_message};
+use crate::{rules::fault::Fault, tries::Try};
+
+/// While a store is unavailable. A failover of the built-in store takes up to 2.5 s.
+const BACKOFF: Backoff = Backoff::from_millis(20, 500);
+
+/// Asks a store until it answers, or fails with an error that may not pass, or `until` is near.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
+    owner: &dyn Owner,
+    until: BootTime,
+    ask: impl Fn() -> F,
+    mut may_pass: impl FnMut(&StoreError) -> bool,
+) -> Result<T, StoreError> {
+    let mut backoff = BACKOFF;
+    loop {
+        let error = match answered(ask()).await {
+            Err(error) if may_pass(&error) => error,
+            answer => return answer,
+        };
+        // Boxed, to keep the future of every save small.
+        if owner.has_ended() || !Box::pin(owner.pause(backoff.pause(), until)).await {
+            Try::running().inspect(|running| running.note(Fault::Blocked));
+            return Err(error);
+        }
+    }
+}
+
+/// Whether a request that is safe to repeat should be.
+pub(crate) fn is_outage(error: &StoreError) -> bool {
+    matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_))
+}
+
+/// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
+/// an activation that never ends.
+pub fn answered<T>(
+    call: impl Future<Output = Result<T, StoreError>> + Send,
+) -> impl Future<Output = Result<T, StoreError>> + Send {
+    let panicked = |panic: Box<dyn Any + Send>| {
+        Err(StoreError::Unknown(format!("the store panicked: {}", panic_message(&*panic))))
+    };
+    AssertUnwindSafe(call).catch_unwind().map(move |answer| answer.unwrap_or_else(panicked))
+}
