@@ -1,13 +1,13 @@
-//! Rules are traced: every rule in docs/guarantees.md cites a test that exists, or says that it is open. Also resolves
-//! such citations for the other pages. The promises' own table is made by `shown`.
+//! Rules are traced: every rule in testkit/guarantees.md cites a test that exists, or says that it is open. Also
+//! resolves such citations for the other pages. The promises' own table is made by `shown`.
 
 use super::{
     Finding, Tree,
     source::{Source, is_test_path},
 };
 
-/// The page of promises and rules.
-pub const PAGE: &str = "docs/guarantees.md";
+/// The page of the rules, and of the tests of each promise. The links that `shown` writes need it one folder deep.
+pub const PAGE: &str = "testkit/guarantees.md";
 
 /// The rules of ownership, commits, history and the edge.
 fn ids() -> impl Iterator<Item = String> {
