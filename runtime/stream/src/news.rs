@@ -7,13 +7,13 @@ use millet_core::BoxFuture;
 use parking_lot::Mutex;
 
 /// The longest time that an answer is held back. It also bounds how long a reader that has gone takes up a place.
-pub(crate) const WAIT: Duration = Duration::from_secs(2);
+pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 /// The readers that wait at one [`News`]. Further ones poll.
 const READERS: usize = 16_384;
 
 /// Wakes the readers that [`Page::wait`](crate::Page::wait) has left waiting. A field of the grain; it is not stored.
 #[derive(Default, Debug)]
-pub struct News(pub(crate) Waiting);
+pub struct News(pub(crate) Waiters);
 
 impl News {
     /// Lets all waiting readers call again. Call it in the turn that adds items: they see these once they are stored.
@@ -23,7 +23,7 @@ impl News {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Waiting(Arc<Mutex<State>>);
+pub(crate) struct Waiters(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -32,7 +32,7 @@ struct State {
     has_timer: bool,
 }
 
-impl Waiting {
+impl Waiters {
     /// Keeps `reply` for `answer`, or gives it back. `spawn` runs a future until the activation ends.
     pub(crate) fn add<R: Send + 'static>(
         &self,
@@ -44,7 +44,7 @@ impl Waiting {
         if !had_timer {
             let timer = Timer(self.clone());
             spawn(Box::pin(async move {
-                tokio::time::sleep(WAIT).await;
+                tokio::time::sleep(LONG_POLL).await;
                 drop(timer);
             }));
         }
@@ -62,14 +62,14 @@ impl Waiting {
     }
 }
 
-impl fmt::Debug for Waiting {
+impl fmt::Debug for Waiters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} readers", self.0.lock().answers.len())
     }
 }
 
 /// Wakes the readers when it is dropped: after its time, or with the activation.
-struct Timer(Waiting);
+struct Timer(Waiters);
 
 impl Drop for Timer {
     fn drop(&mut self) {
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn readers_wait_only_within_the_limit_and_while_a_timer_lives() {
-        let (waiting, reply, mut timers) = (Waiting::default(), Arc::new(()), Vec::new());
+        let (waiting, reply, mut timers) = (Waiters::default(), Arc::new(()), Vec::new());
         assert!(waiting.add(reply.clone(), drop, drop).is_some(), "the timer was refused");
         let refused = (0..=READERS).filter_map(|_| waiting.add(reply.clone(), drop, |t| timers.push(t)));
         assert_eq!((refused.count(), timers.len(), Arc::strong_count(&reply)), (1, 1, READERS + 1));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millet_core::{BoxFuture, ErrorKind, Method, limits};
 use prost::Message as _;
 
-use crate::news::{News, WAIT, Waiting};
+use crate::news::{LONG_POLL, News, Waiters};
 
 /// Some items `T` of a stream, and how it goes on. `A` are the arguments of the method.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct Page<T, A> {
     pub items: Vec<T>,
     /// What the reader does after them.
     pub next: Next<A>,
-    waiting: Option<Waiting>,
+    waiting: Option<Waiters>,
 }
 
 /// What a reader does after a page.
@@ -97,7 +97,9 @@ impl<T, A> Page<T, A> {
     ) -> Option<R> {
         let again = |reply| answer(reply, Self { items: Vec::new(), next: Next::Again, waiting: None });
         match (&self.waiting, &self.items[..], &self.next) {
-            (Some(waiting), [], Next::Later) if left > WAIT + WAIT / 2 => waiting.add(reply, again, spawn),
+            (Some(waiting), [], Next::Later) if left > LONG_POLL + LONG_POLL / 2 => {
+                waiting.add(reply, again, spawn)
+            }
             _ => Some(reply),
         }
     }

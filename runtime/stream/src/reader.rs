@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::page::{Next, Page, Streaming};
 
 /// How long the call for one page is repeated: several failovers. Then the reader gets the error.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_FOR: Duration = Duration::from_secs(30);
 const BACKOFF: Backoff = Backoff::from_millis(20, 1000);
 /// The pause after [`Next::Later`].
 const POLL: Duration = Duration::from_millis(100);
@@ -75,7 +75,7 @@ impl<T: Send + 'static, E: Send + 'static> Reader<T, E> {
             }
             // Pages without items, from a grain on this thread, must not starve its other tasks.
             yield_once().await;
-            let page = repeated(&mut call, &args).await?;
+            let page = call_with_retries(&mut call, &args).await?;
             Ok(Some((stream::iter(page.items).map(Ok), (call, args, page.next))))
         });
         Self(pages.try_flatten().fuse().boxed())
@@ -90,7 +90,10 @@ impl<T, E> Stream for Reader<T, E> {
     }
 }
 
-async fn repeated<P, E, F>(call: &mut impl FnMut(Bytes) -> F, args: &Bytes) -> Result<P, CallError<E>>
+async fn call_with_retries<P, E, F>(
+    call: &mut impl FnMut(Bytes) -> F,
+    args: &Bytes,
+) -> Result<P, CallError<E>>
 where
     F: Future<Output = Result<P, CallError<E>>>,
 {
@@ -103,7 +106,7 @@ where
             ended => return ended,
         };
         let end = now();
-        if !may_pass(error.kind(), end - start) || end - *failing_since.get_or_insert(end) >= PATIENCE {
+        if !is_transient(error.kind(), end - start) || end - *failing_since.get_or_insert(end) >= RETRY_FOR {
             return Err(error.into());
         }
         sleep(backoff.pause()).await;
@@ -116,7 +119,7 @@ fn now() -> Instant {
 }
 
 /// Whether a call that has failed after so long may succeed later.
-fn may_pass(kind: &ErrorKind, took: Duration) -> bool {
+fn is_transient(kind: &ErrorKind, took: Duration) -> bool {
     match kind {
         // The activation that reads has ended.
         ErrorKind::Fenced => false,

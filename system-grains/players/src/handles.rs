@@ -34,7 +34,7 @@ const JOIN_WAIT: Duration = Duration::from_secs(1);
 /// A leave or a kick waits this long to learn how far a room is. Then it goes on, and the client hears a gap there.
 const HEAD_WAIT: Duration = Duration::from_secs(2);
 /// A message that its stream has no room for is offered again after this time.
-const OFFER_AGAIN: Duration = Duration::from_millis(5);
+const PUBLISH_RETRY: Duration = Duration::from_millis(5);
 /// The longest window of a room: messages must leave before its tail drops them.
 const WINDOW_MS: u64 = 1000;
 
@@ -222,7 +222,7 @@ impl UserHandle {
 
     /// How far the rooms of a connected user are. Those that do not answer in time are left out.
     async fn heads(&self) -> Vec<(StreamName, Position)> {
-        let calls = self.calls.hurried();
+        let calls = self.calls.with_short_deadline();
         let status = calls.call::<user::Status>(&self.name, user::StatusArgs {}).await;
         let Some(UserStatus { rooms, .. }) = status.ok().filter(|status| status.gateway.is_some()) else {
             return Vec::new();
@@ -305,7 +305,7 @@ impl RoomHandle {
     /// `BadArgument` for `everybody`; `Unknown` if the user's gateway has not confirmed it in time.
     pub async fn leave(&self, user: impl Display) -> Result<(), PlatformError> {
         let (user, room) = (self.member(user)?, self.name.to_string());
-        let until = self.calls.hurried().head(&StreamName::Room(self.name.clone())).await;
+        let until = self.calls.with_short_deadline().head(&StreamName::Room(self.name.clone())).await;
         let changed = self.calls.call::<user::Leave>(&user, user::LeaveArgs { room, until }).await?;
         let order = |(to, rooms)| (to, Ordered::new(to, Order::Rooms(rooms)));
         self.calls.confirm(changed.connections().into_iter().map(order).collect()).await
@@ -438,7 +438,7 @@ impl Calls {
     }
 
     /// For calls that must leave time for the one behind them.
-    fn hurried(&self) -> Self {
+    fn with_short_deadline(&self) -> Self {
         Self {
             out: self.out.clone(),
             deadline: self.out.clock().boottime().after(HEAD_WAIT.min(self.left() / 2)),
@@ -451,11 +451,11 @@ impl Calls {
 
     /// Before a message is offered again.
     async fn wait_for_gateways(&self) -> Result<(), ErrorKind> {
-        if self.left() <= OFFER_AGAIN {
+        if self.left() <= PUBLISH_RETRY {
             let what = "gateways take this stream's messages more slowly than they are sent".into();
-            return Err(ErrorKind::Overloaded { retry_after: OFFER_AGAIN, what });
+            return Err(ErrorKind::Overloaded { retry_after: PUBLISH_RETRY, what });
         }
-        tokio::time::sleep(OFFER_AGAIN).await;
+        tokio::time::sleep(PUBLISH_RETRY).await;
         Ok(())
     }
 

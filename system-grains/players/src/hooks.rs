@@ -22,13 +22,13 @@ const NO_FIELDS: &[u8] = &[0x80];
 const BACKOFF: Backoff = Backoff::new(RETRY, limits::CALL_DEADLINE);
 
 /// One JOINED or LEFT of a session, and the methods that have yet to hear it.
-pub(crate) struct News {
+pub(crate) struct HookCalls {
     job: Job,
     session: u64,
     /// How many methods the session had, of both kinds.
     known: usize,
     /// Each with its tries that have failed.
-    unheard: Vec<(Hook, u8)>,
+    pending: Vec<(Hook, u8)>,
 }
 
 /// How the calls of one method have ended.
@@ -38,7 +38,7 @@ enum End {
     Unknown(Hook, u8),
 }
 
-impl News {
+impl HookCalls {
     /// `None` for other jobs.
     pub(crate) fn of(job: &Job, hooks: &[Hook]) -> Option<Self> {
         let (Job::Joined(session) | Job::Left(session)) = *job else { return None };
@@ -48,7 +48,7 @@ impl News {
             job: job.clone(),
             session,
             known,
-            unheard: hooks.map(|hook| (hook.clone(), 0)).collect(),
+            pending: hooks.map(|hook| (hook.clone(), 0)).collect(),
         })
     }
 
@@ -64,15 +64,15 @@ impl News {
         user: String,
         extra: Vec<(String, String)>,
     ) -> (Done, Option<Self>) {
-        let Self { job, session, known, unheard } = self;
+        let Self { job, session, known, pending } = self;
         let calls =
-            unheard.into_iter().map(|(hook, failed)| call(&out, &user, session, &extra, hook, failed));
+            pending.into_iter().map(|(hook, failed)| call(&out, &user, session, &extra, hook, failed));
         let unknown = |end| if let End::Unknown(hook, failed) = end { Some((hook, failed)) } else { None };
-        let unheard: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
-        if unheard.is_empty() {
+        let pending: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
+        if pending.is_empty() {
             (Done::Yes, None)
         } else {
-            (Done::Silence, Some(Self { job, session, known, unheard }))
+            (Done::Silence, Some(Self { job, session, known, pending }))
         }
     }
 }
@@ -100,7 +100,7 @@ async fn call(
         match &error {
             // This node is frozen, which is not the method's fault.
             CallError::Platform(error) if *error.kind() == ErrorKind::Fenced => {}
-            CallError::Platform(error) if may_pass(error.kind()) => failed += 1,
+            CallError::Platform(error) if is_transient(error.kind()) => failed += 1,
             CallError::Platform(_) | CallError::App(_) => return End::Over,
         }
         sleep(BACKOFF.after(failed.saturating_sub(1).into())).await;
@@ -113,6 +113,6 @@ async fn call(
 }
 
 /// Whether a later call may succeed. A method that has run, or that the grain's build does not have, is not called again.
-fn may_pass(kind: &ErrorKind) -> bool {
+fn is_transient(kind: &ErrorKind) -> bool {
     kind.is_retryable() || kind.ran() == Ran::Unknown || matches!(kind, ErrorKind::DeadlineExceeded { .. })
 }

@@ -37,10 +37,10 @@ pub(crate) struct Outlet {
     share: Share,
     /// Messages gather for this long before they are sent.
     pub(crate) window: Duration,
-    is_gathering: bool,
+    is_batching: bool,
     is_trim_due: bool,
     /// Since when senders have had to wait for a gateway.
-    held_since: Option<BootTime>,
+    backpressure_since: Option<BootTime>,
 }
 
 impl Outlet {
@@ -52,9 +52,9 @@ impl Outlet {
             owner,
             share,
             window: Duration::ZERO,
-            is_gathering: false,
+            is_batching: false,
             is_trim_due: false,
-            held_since: None,
+            backpressure_since: None,
         }
     }
 
@@ -78,20 +78,21 @@ impl Outlet {
 
     pub(crate) fn publish<G: HasOutlet>(&mut self, ctx: &Ctx<G>, message: Message) -> Published {
         let (now, (bytes, patience)) = (now(ctx), limits::UNCONFIRMED);
-        self.held_since = self.owner.is_ahead_by(bytes).then(|| self.held_since.unwrap_or(now));
-        if self.held_since.is_some_and(|since| now.since(since) < patience) {
+        self.backpressure_since =
+            self.owner.is_ahead_by(bytes).then(|| self.backpressure_since.unwrap_or(now));
+        if self.backpressure_since.is_some_and(|since| now.since(since) < patience) {
             // A full window leaves early.
-            self.is_gathering = false;
+            self.is_batching = false;
             self.send(ctx);
             return Published::Later;
         }
         self.owner.publish(message, now);
-        if !self.window.is_zero() && !self.is_gathering {
+        if !self.window.is_zero() && !self.is_batching {
             let timer = ctx.timer(self.window, None, |grain, ctx| {
-                grain.outlet().is_gathering = false;
+                grain.outlet().is_batching = false;
                 Box::pin(async { grain.outlet().send(ctx) })
             });
-            self.is_gathering = timer.is_set();
+            self.is_batching = timer.is_set();
         }
         self.send(ctx);
         self.trim(ctx);
@@ -104,11 +105,11 @@ impl Outlet {
     }
 
     fn release_senders(&mut self) {
-        self.held_since.take_if(|_| !self.owner.is_ahead_by(limits::UNCONFIRMED.0));
+        self.backpressure_since.take_if(|_| !self.owner.is_ahead_by(limits::UNCONFIRMED.0));
     }
 
     fn send<G: HasOutlet>(&mut self, ctx: &Ctx<G>) {
-        if self.is_gathering {
+        if self.is_batching {
             return;
         }
         for (gateway, append) in self.owner.appends() {

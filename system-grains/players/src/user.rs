@@ -55,7 +55,7 @@ pub struct User {
     /// By the index of its session.
     work: Vec<Work>,
     /// How far the streams were at a kick, until its connections have ended.
-    last: Box<[(StreamName, Position)]>,
+    kick_positions: Box<[(StreamName, Position)]>,
     shared: Arc<Shared>,
 }
 
@@ -75,7 +75,7 @@ impl Grain for User {
             devices: OnceLock::new(),
             outlet,
             work: Vec::new(),
-            last: Box::default(),
+            kick_positions: Box::default(),
             shared,
         }
     }
@@ -152,7 +152,7 @@ impl User {
     /// Ends all sessions. False if there was none. Clients still get their own stream, and `rooms` up to these positions.
     async fn kick(&mut self, ctx: &Ctx<Self>, reason: String, rooms: Vec<(StreamName, Position)>) -> bool {
         if self.devices().sessions().any(|session| session.connection().is_some()) {
-            self.last = rooms
+            self.kick_positions = rooms
                 .into_iter()
                 .chain([(self.outlet.name.clone(), self.outlet.owner.tail.head())])
                 .collect();
@@ -282,7 +282,7 @@ impl User {
     }
 
     /// Frees the sessions of a connected user if [`User::devices`] would rebuild exactly the same.
-    fn sleep_if_at_rest(&mut self) {
+    fn free_sessions_if_idle(&mut self) {
         if self.work.iter().all(Work::only_watches)
             && self.has_session()
             && *self.devices() == Devices::at_rest(&self.record.unpack())

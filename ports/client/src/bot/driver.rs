@@ -18,7 +18,7 @@ use tokio::{
 use super::{
     Failure, Heard, IN_FLIGHT, Options,
     confirmed::Confirmed,
-    line::{Hello, Line, Said},
+    line::{Hello, Incoming, Line},
     views::Views,
 };
 use crate::{
@@ -77,7 +77,7 @@ pub(super) struct Driver {
     pub(super) views: Arc<Mutex<Views>>,
     is_online: bool,
     tries: u32,
-    dice: u64,
+    rng_state: u64,
 }
 
 impl Driver {
@@ -88,7 +88,7 @@ impl Driver {
         heard: Box<dyn FnMut(Heard) + Send>,
     ) -> Self {
         Self {
-            dice: options.seed,
+            rng_state: options.seed,
             options: Arc::new(options),
             hello,
             heard,
@@ -162,9 +162,11 @@ impl Driver {
 
     fn dial(&mut self) -> BoxFuture<'static, Option<Line>> {
         // Knuth's linear congruential generator: enough to spread a crowd.
-        self.dice = self.dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.rng_state =
+            self.rng_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let limit = self.tries.checked_sub(2).map_or(Duration::ZERO, |n| BACKOFF.after(n));
-        let (wait, options) = (limit * u32::from(self.dice.to_be_bytes()[0]) / 255, self.options.clone());
+        let (wait, options) =
+            (limit * u32::from(self.rng_state.to_be_bytes()[0]) / 255, self.options.clone());
         self.tries = self.tries.saturating_add(1);
         let hello = self.hello.clone();
         sleep(wait).then(move |()| Line::open(options, hello)).boxed()
@@ -198,9 +200,9 @@ impl Driver {
                     Some(call) => self.send(line, call),
                     None => return End::Dropped,
                 },
-                said = line.next() => match said {
-                    Said::Push(name, _) if name == "millet.move" => moving = moving.or_else(|| Some(self.dial())),
-                    said => if let Some(end) = self.take(said, line) {
+                incoming = line.next() => match incoming {
+                    Incoming::Push(name, _) if name == "millet.move" => moving = moving.or_else(|| Some(self.dial())),
+                    incoming => if let Some(end) = self.take(incoming, line) {
                         return end;
                     },
                 },
@@ -254,35 +256,35 @@ impl Driver {
         }
     }
 
-    fn take(&mut self, said: Said, line: &Line) -> Option<End> {
-        match said {
-            Said::Answer(id, Ok(session)) if Some(id) == self.login => self.logged_in(&session, line),
-            Said::Answer(id, result) if Some(id) == self.confirmed.asked => {
+    fn take(&mut self, incoming: Incoming, line: &Line) -> Option<End> {
+        match incoming {
+            Incoming::Answer(id, Ok(session)) if Some(id) == self.login => self.logged_in(&session, line),
+            Incoming::Answer(id, result) if Some(id) == self.confirmed.asked => {
                 self.confirmed.answered(result, &mut self.heard)
             }
-            Said::Answer(id, result) => {
+            Incoming::Answer(id, result) => {
                 self.views.lock().answered(id, &result);
                 answer(&mut self.sent, id, result.map(Payload::Json));
             }
-            Said::Bytes(id, result) => answer(&mut self.sent, id, Ok(Payload::Binary(result))),
-            Said::View(body) => self.views.lock().take(&body),
-            Said::Push(name, session) if name == "millet.session" => self.logged_in(&session, line),
-            Said::Push(name, body) if name == "millet.rooms" => self.keep_rooms(&body),
-            Said::Push(name, _) if name == "millet.outbox" => self.confirmed.is_due = true,
-            Said::Push(name, _) if name.starts_with(wire::OWN_ROUTES) => {}
-            Said::Push(name, body) => {
+            Incoming::Bytes(id, result) => answer(&mut self.sent, id, Ok(Payload::Binary(result))),
+            Incoming::View(body) => self.views.lock().take(&body),
+            Incoming::Push(name, session) if name == "millet.session" => self.logged_in(&session, line),
+            Incoming::Push(name, body) if name == "millet.rooms" => self.keep_rooms(&body),
+            Incoming::Push(name, _) if name == "millet.outbox" => self.confirmed.is_due = true,
+            Incoming::Push(name, _) if name.starts_with(wire::OWN_ROUTES) => {}
+            Incoming::Push(name, body) => {
                 self.positions.get_mut(&self.stream).into_iter().for_each(|(_, offset)| *offset += 1);
                 (self.heard)(Heard::Event { stream: self.stream.clone(), name, body });
             }
-            Said::Position(at) => {
+            Incoming::Position(at) => {
                 self.stream = at[0].as_str()?.into();
                 self.positions.insert(self.stream.clone(), (at[1].as_str()?.into(), at[2].as_u64()?));
                 if at[3] == "gap" {
                     (self.heard)(Heard::Gap { stream: self.stream.clone() });
                 }
             }
-            Said::Farewell(farewell) => return Some(End::Farewell(farewell)),
-            Said::Handshake(_) | Said::Broken => return Some(End::Broken),
+            Incoming::Farewell(farewell) => return Some(End::Farewell(farewell)),
+            Incoming::Handshake(_) | Incoming::Broken => return Some(End::Broken),
         }
         None
     }
@@ -309,11 +311,11 @@ async fn last_answers(mut line: Line, mut sent: Vec<(Id, Call)>) -> Vec<Call> {
     let answered = async {
         while !sent.is_empty() {
             match line.next().await {
-                Said::Answer(id, result) => answer(&mut sent, id, result.map(Payload::Json)),
-                Said::Bytes(id, result) => answer(&mut sent, id, Ok(Payload::Binary(result))),
-                Said::Farewell(_) => break,
-                Said::Broken => sent.clear(),
-                Said::Handshake(_) | Said::Push(..) | Said::Position(_) | Said::View(_) => {}
+                Incoming::Answer(id, result) => answer(&mut sent, id, result.map(Payload::Json)),
+                Incoming::Bytes(id, result) => answer(&mut sent, id, Ok(Payload::Binary(result))),
+                Incoming::Farewell(_) => break,
+                Incoming::Broken => sent.clear(),
+                Incoming::Handshake(_) | Incoming::Push(..) | Incoming::Position(_) | Incoming::View(_) => {}
             }
         }
         sent.into_iter().map(|(_, call)| call).collect()

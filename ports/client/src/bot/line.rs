@@ -23,7 +23,7 @@ use crate::{
 const READ_BYTES: usize = 2048;
 
 /// What a gateway says.
-pub(super) enum Said {
+pub(super) enum Incoming {
     Handshake(Value),
     Answer(Id, Result<Value, Value>),
     /// The result of a binary call.
@@ -84,7 +84,7 @@ impl Line {
             let hello =
                 json!({ "sys": { "millet": offers }, "user": { "version": version.as_deref() } }).to_string();
             wire::put_packet(&mut line.output, Kind::Handshake, &[hello.as_bytes()]);
-            let Said::Handshake(answer) = line.next().await else { return None };
+            let Incoming::Handshake(answer) = line.next().await else { return None };
             if answer["error"] == Reason::OldClient.name() {
                 return Some(Self { is_too_old: true, ..line });
             }
@@ -116,18 +116,18 @@ impl Line {
     }
 
     /// Cancel safety: nothing is lost.
-    pub(super) async fn next(&mut self) -> Said {
+    pub(super) async fn next(&mut self) -> Incoming {
         loop {
             if let Some(&kind @ (packet::TYPE | block::TYPE)) = self.input.first() {
                 match packet::take(&mut self.input) {
                     Some(body) if kind == block::TYPE => {
-                        let Some(packets) = block::decompress(&body) else { return Said::Broken };
+                        let Some(packets) = block::decompress(&body) else { return Incoming::Broken };
                         self.input = BytesMut::from(&[&packets, &self.input[..]].concat()[..]);
                         continue;
                     }
-                    Some(body) => return Said::View(body),
+                    Some(body) => return Incoming::View(body),
                     None if self.exchange().await => continue,
-                    None => return Said::Broken,
+                    None => return Incoming::Broken,
                 }
             }
             match wire::take_packet(&mut self.input, usize::MAX) {
@@ -135,9 +135,9 @@ impl Line {
                     wire::put_packet(&mut self.output, Kind::Heartbeat, &[])
                 }
                 Ok(Some((Kind::Heartbeat, _))) => {}
-                Ok(Some((kind, body))) => return read(kind, &body).unwrap_or(Said::Broken),
+                Ok(Some((kind, body))) => return read(kind, &body).unwrap_or(Incoming::Broken),
                 Ok(None) if self.exchange().await => {}
-                Ok(None) | Err(_) => return Said::Broken,
+                Ok(None) | Err(_) => return Incoming::Broken,
             }
         }
     }
@@ -172,25 +172,25 @@ impl Line {
     }
 }
 
-fn read(kind: Kind, packet: &[u8]) -> Option<Said> {
+fn read(kind: Kind, packet: &[u8]) -> Option<Incoming> {
     if let Some(read) = Data::read_binary(packet).filter(|_| kind == Kind::Data) {
         return match read.ok()? {
-            (Data::Response(id), body) => Some(Said::Bytes(id, body.into())),
+            (Data::Response(id), body) => Some(Incoming::Bytes(id, body.into())),
             (Data::Push(name), body) => {
-                Some(Said::Push(str::from_utf8(name).ok()?.into(), bytes_as_json(body).parse().ok()?))
+                Some(Incoming::Push(str::from_utf8(name).ok()?.into(), bytes_as_json(body).parse().ok()?))
             }
             (Data::Request(..) | Data::Notify(_) | Data::Failure(_), _) => None,
         };
     }
     let json = |body| serde_json::from_slice(body).ok();
     Some(match kind {
-        Kind::Handshake => Said::Handshake(json(packet)?),
-        Kind::Position => Said::Position(json(packet)?),
-        Kind::Kick => Said::Farewell(json(packet)?),
+        Kind::Handshake => Incoming::Handshake(json(packet)?),
+        Kind::Position => Incoming::Position(json(packet)?),
+        Kind::Kick => Incoming::Farewell(json(packet)?),
         Kind::Data => match Data::read(packet).ok()? {
-            (Data::Response(id), body) => Said::Answer(id, Ok(json(body)?)),
-            (Data::Failure(id), body) => Said::Answer(id, Err(json(body)?)),
-            (Data::Push(name), body) => Said::Push(str::from_utf8(name).ok()?.into(), json(body)?),
+            (Data::Response(id), body) => Incoming::Answer(id, Ok(json(body)?)),
+            (Data::Failure(id), body) => Incoming::Answer(id, Err(json(body)?)),
+            (Data::Push(name), body) => Incoming::Push(str::from_utf8(name).ok()?.into(), json(body)?),
             (Data::Request(..) | Data::Notify(_), _) => return None,
         },
         Kind::Ack | Kind::Heartbeat => return None,

@@ -40,7 +40,7 @@ pub(super) struct Call {
     /// For leaving while it waits, for its turn afterwards.
     pub(super) deadline: BootTime,
     /// A client without a login has chosen its key (E32).
-    has_strange_key: bool,
+    has_anonymous_key: bool,
     /// Its arguments were binary, so its result will be.
     pub(super) is_binary: bool,
     /// The user whom its method has named, and the device class.
@@ -190,7 +190,7 @@ impl Link {
         let running = &mut self.calls.lists_mut().running;
         let Some(at) = running.iter().position(|call| call.number == number) else { return };
         let call = running.remove(at);
-        if call.has_strange_key && (call.named.is_none() || call.deferred.is_some() || outcome.is_err()) {
+        if call.has_anonymous_key && (call.named.is_none() || call.deferred.is_some() || outcome.is_err()) {
             self.policy.chose_key(self.address, now.boot);
         }
         if call.target.ty.as_str() == OUTBOX {
@@ -232,7 +232,7 @@ impl Link {
                 return self.refuse(id, Reason::Crowded);
             }
             // It may be a login, which cannot be refused once it has run. Our clients send it again.
-            if !self.is_ours || id.is_none() {
+            if !self.has_extension || id.is_none() {
                 self.fail(id, Reason::Crowded.json(), "no");
             }
             return self.close(Reason::Crowded.into());
@@ -260,7 +260,7 @@ impl Link {
                 return self.fail_with(id, &ErrorKind::BadArgument { why });
             }
         };
-        let has_strange_key = user.is_none() && key != OPEN_KEY;
+        let has_anonymous_key = user.is_none() && key != OPEN_KEY;
         let (args, check) = match screening {
             Some(screening) if screening.waits() => (Ok(Bytes::new()), Some(Box::new(screening))),
             Some(screening) => (route.codec.arguments(screening.json()), None),
@@ -278,7 +278,7 @@ impl Link {
                     args,
                     request,
                     deadline,
-                    has_strange_key,
+                    has_anonymous_key,
                     is_binary: matches!(sent, SentArguments::Binary(_)),
                     named: None,
                     deferred: None,
@@ -293,14 +293,14 @@ impl Link {
     pub(super) fn refuse_waiting(&mut self, reason: Reason) {
         self.calls.lists_mut().handshake_check = None;
         for call in std::mem::take(&mut self.calls.lists_mut().waiting) {
-            if !self.is_ours || call.id.is_none() {
+            if !self.has_extension || call.id.is_none() {
                 self.fail(call.id, reason.json(), "no");
             }
         }
     }
 
     fn may_leave(&self, call: &Call, now: Now) -> Result<(), Reason> {
-        match call.has_strange_key {
+        match call.has_anonymous_key {
             _ if call.deadline <= now.boot => Err(Reason::Busy),
             true => self.policy.may_choose_key(self.address, now.boot),
             false => Ok(()),

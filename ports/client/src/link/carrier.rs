@@ -85,14 +85,14 @@ impl Link {
         let allowed = match self.carrier().map(|carrier| carrier.guesses.free_at()) {
             Some(free_at) if free_at > now.boot => Err(Reason::Flood),
             Some(_) => Ok(()),
-            None => self.policy.may_try(self.address, now.boot),
+            None => self.policy.may_authenticate(self.address, now.boot),
         };
         match allowed.and_then(|()| self.policy.claims(token)) {
             Ok((_, claims)) if claims.channels == 0 => self.close(Reason::NoChannels.into()),
             Ok((token, claims)) => {
                 let limit = claims.channels.min(limits::CHANNELS);
                 self.extras.get_or_insert_default().carrier.get_or_insert_default().limit = limit;
-                self.leave_strangers();
+                self.release_address_quota();
                 let left_ms = self.expire_at(Some(token.expires_ms), now);
                 self.answer(id, &json!({ "channels": limit, "expires_in_ms": left_ms }).to_string());
             }

@@ -8,8 +8,9 @@ use crate::{
 
 impl Link {
     pub(super) fn data(&mut self, packet: &[u8], now: Now) -> Result<(), Reason> {
-        let (chosen, packet) = if self.is_ours { wire::take_request_id(packet)? } else { (None, packet) };
-        let binary = Data::read_binary(packet).filter(|_| self.forms.takes_binary);
+        let (chosen, packet) =
+            if self.has_extension { wire::take_request_id(packet)? } else { (None, packet) };
+        let binary = Data::read_binary(packet).filter(|_| self.capabilities.takes_binary);
         let (is_binary, dictionary) = (binary.is_some(), self.dictionary.clone());
         let read =
             || dictionary.as_ref().map_or_else(|| Data::read(packet), |it| wire::read_coded(it, packet));
@@ -24,12 +25,12 @@ impl Link {
                 self.request(id, chosen, route, SentArguments::Binary(body), now)
             }
             (_, None) => self.refuse(id, Reason::BadPacket),
-            (carrier::OPEN, Some(body)) if self.is_ours => self.open_channels(id, &body, now),
+            (carrier::OPEN, Some(body)) if self.has_extension => self.open_channels(id, &body, now),
             _ if self.channel_limit().is_some() => self.refuse(id, Reason::UnknownRoute),
             ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
             ("millet.renew", Some(body)) => self.renew(id, &body, now),
-            ("millet.watch", Some(body)) if self.is_ours => self.watch(id, &body, true),
-            ("millet.unwatch", Some(body)) if self.is_ours => self.watch(id, &body, false),
+            ("millet.watch", Some(body)) if self.has_extension => self.watch(id, &body, true),
+            ("millet.unwatch", Some(body)) if self.has_extension => self.watch(id, &body, false),
             ("millet.logout", Some(_)) => {
                 self.logout = Some(Logout(id));
                 // The calls before it are still made.

@@ -51,7 +51,7 @@ impl Link {
 
     /// Takes a datagram of the client. One that would overtake a call is dropped (E7).
     pub(crate) fn datagram(&mut self, datagram: &[u8], now: Now) {
-        self.heard = now.boot;
+        self.last_seen = now.boot;
         self.rate.take(self.policy.packet_cost(), now.boot);
         self.charge(datagram.len(), now);
         let is_open =
@@ -76,8 +76,8 @@ impl Link {
 
     /// Answers the handshake's offer.
     pub(super) fn agree_on_datagrams(&mut self, sys: &mut Value) {
-        self.forms.takes_datagrams &= self.datagram_state().is_some();
-        if self.forms.takes_datagrams {
+        self.capabilities.takes_datagrams &= self.datagram_state().is_some();
+        if self.capabilities.takes_datagrams {
             sys["millet"]["datagrams"] = true.into();
         }
     }
@@ -95,12 +95,12 @@ impl Link {
 
     /// Copies the newest values among these messages, which the next write has, into datagrams.
     pub(super) fn put_datagrams(&mut self, index: usize, copy: &Tail, sent: Range<u64>, now: Now) {
-        let heard = &self.streams.list[index];
+        let subscription = &self.streams.list[index];
         let state = self.extras.as_mut().and_then(|extras| extras.datagrams.as_mut());
         if let (Some(state), Some(user), Some(earliest), None) =
-            (state, self.user.as_deref(), heard.missed, heard.until())
+            (state, self.user.as_deref(), subscription.replay_until, subscription.until())
         {
-            let (name, takes_binary) = (heard.name.for_client(), self.forms.takes_binary);
+            let (name, takes_binary) = (subscription.name.for_client(), self.capabilities.takes_binary);
             let (rooms_version, chain) = (self.streams.version, &self.policy.routes.push_middleware);
             let is_screened = &|event: &str| chain.covers(event);
             Excerpt { copy, name, user, takes_binary, rooms_version, earliest, sent, is_screened }
@@ -118,6 +118,6 @@ impl Link {
     }
 
     fn datagram_state(&mut self) -> Option<&mut DatagramState> {
-        if self.forms.takes_datagrams { self.extras.as_mut()?.datagrams.as_deref_mut() } else { None }
+        if self.capabilities.takes_datagrams { self.extras.as_mut()?.datagrams.as_deref_mut() } else { None }
     }
 }

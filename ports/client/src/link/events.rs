@@ -24,25 +24,26 @@ impl Link {
         last: u64,
         now: Now,
     ) -> u64 {
-        let (first, missed) = (at.offset, self.streams.list[index].missed.unwrap_or_default());
-        let mut next_block = if self.forms.takes_lz4 { first } else { u64::MAX };
+        let (first, replay_until) = (at.offset, self.streams.list[index].replay_until.unwrap_or_default());
+        let mut next_block = if self.capabilities.takes_lz4 { first } else { u64::MAX };
         let (mut messages, mut sent) = (copy.after(first), 0);
         while let Some(message) = messages.next().filter(|_| at.offset < last) {
-            if !message.is_for_all() && (copy.is_replaced_before(at.offset, last) || !self.may_hear(message))
+            if !message.is_for_all()
+                && (copy.is_replaced_before(at.offset, last) || !self.is_recipient(message))
             {
                 (at.offset, self.streams.cursor) = (at.offset + 1, None);
                 continue;
             }
             // A resume draws no more than the client's rate allows (E32).
-            let is_missed = at.offset < missed;
-            if self.out.len() >= limits::WRITE_BYTES || is_missed && self.rate.free_at() > now.boot {
+            let is_replay = at.offset < replay_until;
+            if self.out.len() >= limits::WRITE_BYTES || is_replay && self.rate.free_at() > now.boot {
                 break;
             }
             let mut screened = None;
             if self.policy.routes.push_middleware.covers(message.name()) {
                 screened = self.screen_push(index, at, message);
                 if screened.is_none() {
-                    self.charge(if is_missed { message.size() } else { 0 }, now);
+                    self.charge(if is_replay { message.size() } else { 0 }, now);
                     at.offset += 1;
                     continue;
                 }
@@ -55,7 +56,7 @@ impl Link {
             }
             let mut block = None;
             if at.offset >= next_block && screened.is_none() {
-                let (count, packet) = blocks.after(copy, at, self.forms.takes_binary);
+                let (count, packet) = blocks.after(copy, at, self.capabilities.takes_binary);
                 next_block = at.offset + count;
                 block = packet.filter(|_| next_block <= last && !self.screens_any(copy, at, count));
             }
@@ -67,7 +68,7 @@ impl Link {
                 self.put_event(screened.as_ref().unwrap_or(message));
                 1
             };
-            if is_missed {
+            if is_replay {
                 let sizes = (0..count).zip(copy.after(at.offset)).map(|(_, message)| message.size());
                 self.charge(sizes.sum(), now);
             }
@@ -94,13 +95,13 @@ impl Link {
         self.out.reserve(bytes.min(RESERVED_BYTES));
     }
 
-    fn may_hear(&self, message: &Message) -> bool {
+    fn is_recipient(&self, message: &Message) -> bool {
         self.user.as_deref().is_some_and(|user| message.is_for(user))
     }
 
     fn put_event(&mut self, message: &Message) {
-        if self.is_ours {
-            return put_event(&mut self.out, message, self.forms.takes_binary);
+        if self.has_extension {
+            return put_event(&mut self.out, message, self.capabilities.takes_binary);
         }
         let (name, json) = (message.name(), message.as_json());
         match &self.dictionary {

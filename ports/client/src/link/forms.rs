@@ -14,13 +14,13 @@ use crate::{
 
 /// What a client with our extension has offered.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Forms {
+pub(super) struct Capabilities {
     pub(super) takes_binary: bool,
     pub(super) takes_lz4: bool,
     pub(super) takes_datagrams: bool,
 }
 
-impl Forms {
+impl Capabilities {
     pub(super) fn offered(offers: &Value) -> Self {
         Self {
             takes_binary: offers["binary"] == true,
@@ -63,16 +63,19 @@ pub(super) enum ResultBody {
 
 impl Link {
     /// Adds the agreed forms to `sys` of the handshake's answer.
-    pub(super) fn tell_forms(&mut self, sys: &mut Value, now: Now) {
-        for (name, is_agreed) in [("binary", self.forms.takes_binary), ("lz4", self.forms.takes_lz4)] {
+    pub(super) fn add_capabilities(&mut self, sys: &mut Value, now: Now) {
+        for (name, is_agreed) in
+            [("binary", self.capabilities.takes_binary), ("lz4", self.capabilities.takes_lz4)]
+        {
             if is_agreed {
                 sys["millet"][name] = true.into();
             }
         }
         self.agree_on_datagrams(sys);
         self.dictionary = self.policy.rules().dictionary.clone().filter(|it| {
-            !self.is_ours
-                && (self.session.is_some() || self.policy.may_draw(self.address, it.sys_bytes, now.boot))
+            !self.has_extension
+                && (self.session.is_some()
+                    || self.policy.may_send_dictionary(self.address, it.sys_bytes, now.boot))
         });
         for (name, value) in self.dictionary.iter().filter_map(|it| it.sys.as_object()).flatten() {
             sys[name] = value.clone();
@@ -92,7 +95,7 @@ impl Link {
             ResultBody::Json(json) => self.answer(Some(id), json),
             ResultBody::Binary(bytes) => Data::Response(id).put_binary(&mut self.out, bytes),
         }
-        if self.forms.takes_lz4
+        if self.capabilities.takes_lz4
             && let Some(packet) = block::compress(&self.out[start..])
         {
             self.out.truncate(start);

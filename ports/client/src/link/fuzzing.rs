@@ -65,7 +65,7 @@ fn serve(link: &mut Link, now: Now) {
     for index in 0..streams {
         link.pull(index, &Tail::new(since), &mut Blocks::default(), now);
     }
-    link.welcome(now);
+    link.answer_login(now);
     while let Some(call) = link.next_call(now) {
         link.answered(call.number, Ok(call.args), now);
     }

@@ -42,15 +42,15 @@ pub use self::{
 };
 use self::{
     calls::Calls,
-    forms::Forms,
-    places::Streams,
+    forms::Capabilities,
+    places::Subscriptions,
     policy::Rate,
     session::{Pending, Renewal},
 };
 pub(crate) use self::{
     calls::Outgoing,
     policy::Policy,
-    storm::{LOGINS_AT_ONCE, Storm},
+    storm::{LOGINS_AT_ONCE, LoginLimiter},
 };
 use crate::{
     Farewell, Reason,
@@ -93,18 +93,18 @@ pub(crate) struct Link {
     /// It comes from a trusted proxy, which has yet to name the client.
     is_proxied: bool,
     /// It counts among its address's connections without a login.
-    is_stranger: bool,
+    counts_as_anonymous: bool,
     secret: [u8; 16],
     handshake: Handshake,
     /// The client has offered our extension.
-    pub(crate) is_ours: bool,
+    pub(crate) has_extension: bool,
     /// It also reads packets that are cut into several WebSocket messages.
     pub(crate) takes_pieces: bool,
     /// It has asked which routes it may repeat.
     repeats: bool,
     /// It fetches confirmed pushes, and this gateway offers them.
     confirms: bool,
-    forms: Forms,
+    capabilities: Capabilities,
     /// The one that its handshake was answered with.
     dictionary: Option<Arc<wire::Dictionary>>,
     admission: Admission,
@@ -118,13 +118,13 @@ pub(crate) struct Link {
     calls: Calls,
     parked: Option<Box<later::Parked>>,
     route_rates: Option<Box<screen::RouteRates>>,
-    streams: Streams,
+    streams: Subscriptions,
     watches: Option<Box<watches::Watches>>,
     extras: Option<Box<extras::Extras>>,
     /// Then it ends, for this reason.
     deadline: (BootTime, Reason),
     /// The handshake will be refused.
-    unwelcome: Option<Reason>,
+    early_refusal: Option<Reason>,
     /// The client sends nothing more.
     is_input_over: bool,
     /// Why it has ended, until the client is told.
@@ -132,44 +132,45 @@ pub(crate) struct Link {
     /// The client's logout, until the user's grain has stored it.
     logout: Option<Logout>,
     rate: Rate,
-    heard: BootTime,
+    last_seen: BootTime,
     /// When the next heartbeat is due.
     next_beat: BootTime,
     /// When the last heartbeat was sent.
     last_beat: BootTime,
-    noticed: BootTime,
+    next_limit_notice: BootTime,
     /// Packets that may leave without a valid node session, and all others.
     control: Vec<u8>,
     out: Vec<u8>,
 }
 
 impl Link {
-    /// A new connection. One that is `unwelcome` is told so once it has shown its transport.
+    /// A new connection. One that is `early_refusal` is told so once it has shown its transport.
     pub(crate) fn new(
         policy: Arc<Policy>,
         id: ConnectionId,
         address: IpAddr,
         secret: u128,
-        unwelcome: Option<Reason>,
+        early_refusal: Option<Reason>,
         now: BootTime,
     ) -> Self {
         let is_proxied = policy.proxies.trusts(address);
-        let is_stranger = !is_proxied && policy.enter(address);
-        let unwelcome = unwelcome.or((!is_stranger && !is_proxied).then_some(Reason::AddressLimit));
-        let wait = if unwelcome.is_some() { limits::BURST } else { limits::HANDSHAKE };
+        let counts_as_anonymous = !is_proxied && policy.enter(address);
+        let early_refusal =
+            early_refusal.or((!counts_as_anonymous && !is_proxied).then_some(Reason::AddressLimit));
+        let wait = if early_refusal.is_some() { limits::BURST } else { limits::HANDSHAKE };
         Self {
             policy,
             id,
             address,
             is_proxied,
-            is_stranger,
+            counts_as_anonymous,
             secret: secret.to_be_bytes(),
             handshake: Handshake::Expected,
-            is_ours: false,
+            has_extension: false,
             takes_pieces: false,
             repeats: false,
             confirms: false,
-            forms: Forms::default(),
+            capabilities: Capabilities::default(),
             dictionary: None,
             admission: Admission::default(),
             user: None,
@@ -180,26 +181,26 @@ impl Link {
             calls: Calls::default(),
             parked: None,
             route_rates: None,
-            streams: Streams::default(),
+            streams: Subscriptions::default(),
             watches: None,
             extras: None,
-            deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
-            unwelcome,
+            deadline: (now.after(wait), early_refusal.unwrap_or(Reason::Timeout)),
+            early_refusal,
             is_input_over: false,
             farewell: None,
             logout: None,
             rate: Rate::default(),
-            heard: now,
+            last_seen: now,
             next_beat: BootTime::NEVER,
             last_beat: BootTime(0),
-            noticed: BootTime(0),
+            next_limit_notice: BootTime(0),
             control: Vec::new(),
             out: Vec::new(),
         }
     }
 
-    pub(crate) fn is_welcome(&self) -> bool {
-        self.unwelcome.is_none()
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.early_refusal.is_none()
     }
 
     pub(crate) fn stage(&self) -> Stage {
@@ -211,9 +212,9 @@ impl Link {
         let Upgrade { forwarded_for, foreign_origin } = upgrade.unwrap_or_default();
         if std::mem::take(&mut self.is_proxied) {
             self.address = self.policy.proxies.client(self.address, &forwarded_for);
-            self.is_stranger = self.policy.enter(self.address);
-            if !self.is_stranger && self.is_welcome() {
-                self.unwelcome = Some(Reason::AddressLimit);
+            self.counts_as_anonymous = self.policy.enter(self.address);
+            if !self.counts_as_anonymous && self.is_accepted() {
+                self.early_refusal = Some(Reason::AddressLimit);
                 self.deadline = (now.boot.after(limits::BURST), Reason::AddressLimit);
             }
         }
@@ -223,14 +224,15 @@ impl Link {
     }
 
     /// The client has taken bytes that had to wait for it. On a slow line, its heartbeats wait for ours behind them.
-    pub(crate) fn has_taken(&mut self, now: Now) {
-        self.heard = now.boot;
+    pub(crate) fn note_write_progress(&mut self, now: Now) {
+        self.last_seen = now.boot;
     }
 
     /// A part of a packet has come. The client's own ping may be behind the rest, so it gets a heartbeat unasked.
-    pub(crate) fn is_sending(&mut self, now: Now) {
-        self.heard = now.boot;
-        if self.is_ours && self.handshake == Handshake::Done && now.boot >= self.last_beat.after(REPEAT) {
+    pub(crate) fn note_partial_packet(&mut self, now: Now) {
+        self.last_seen = now.boot;
+        if self.has_extension && self.handshake == Handshake::Done && now.boot >= self.last_beat.after(REPEAT)
+        {
             wire::put_packet(&mut self.control, Kind::Heartbeat, &[]);
             self.last_beat = now.boot;
         }
@@ -253,9 +255,11 @@ impl Link {
             () => return true,
         };
         // Its heartbeats wait unread.
-        self.heard = now.boot;
-        if let Some(limit) = limit.filter(|_| self.handshake == Handshake::Done && now.boot >= self.noticed) {
-            self.noticed = now.boot.after(REPEAT);
+        self.last_seen = now.boot;
+        if let Some(limit) =
+            limit.filter(|_| self.handshake == Handshake::Done && now.boot >= self.next_limit_notice)
+        {
+            self.next_limit_notice = now.boot.after(REPEAT);
             self.policy.count(limit);
             self.push("millet.limit", &limit.json());
         }
@@ -270,14 +274,17 @@ impl Link {
 
     /// Takes a packet of the client.
     pub(crate) fn packet(&mut self, kind: Kind, body: &[u8], now: Now) {
-        self.heard = now.boot;
+        self.last_seen = now.boot;
         self.rate.take(self.policy.packet_cost(), now.boot);
         let taken = match (kind, self.handshake) {
-            (Kind::Handshake, Handshake::Expected) => self.greet(body, now),
+            (Kind::Handshake, Handshake::Expected) => self.handle_handshake(body, now),
             (Kind::Ack, Handshake::Answered) => {
                 self.handshake = Handshake::Done;
-                self.next_beat =
-                    if self.is_ours { now.boot.after(self.policy.settings.heartbeat) } else { now.boot };
+                self.next_beat = if self.has_extension {
+                    now.boot.after(self.policy.settings.heartbeat)
+                } else {
+                    now.boot
+                };
                 Ok(())
             }
             (Kind::Heartbeat, _) => {
@@ -336,7 +343,7 @@ impl Link {
 
     /// Asks our own clients to move to another gateway. Others are closed if this one `is_leaving`.
     pub(crate) fn ask_to_move(&mut self, is_leaving: bool) {
-        match self.is_ours && matches!(self.handshake, Handshake::Answered | Handshake::Done) {
+        match self.has_extension && matches!(self.handshake, Handshake::Answered | Handshake::Done) {
             _ if self.admission.is_closing() || self.control.len() >= limits::WRITE_BYTES => {}
             // It would resume on two connections at once. The gateway asks again.
             true if self.pending.is_some() || self.handshake == Handshake::Answered => {}
@@ -351,7 +358,7 @@ impl Link {
         let heartbeat = self.policy.settings.heartbeat;
         let silent = match self.handshake {
             Handshake::Unanswered | Handshake::Expected => BootTime::NEVER,
-            Handshake::Answered | Handshake::Done => self.heard.after(2 * heartbeat + REPEAT),
+            Handshake::Answered | Handshake::Done => self.last_seen.after(2 * heartbeat + REPEAT),
         };
         let (end, reason) = self.deadline.min((silent, Reason::Heartbeat));
         if self.is_input_over && !self.calls.has_waiting() && !self.is_draining() {
@@ -368,7 +375,7 @@ impl Link {
             return calls;
         }
         if now.boot >= self.next_beat {
-            let (body, next) = if self.is_ours {
+            let (body, next) = if self.has_extension {
                 (wire::PING, now.boot.after(heartbeat))
             } else {
                 (&[][..], BootTime::NEVER)
@@ -384,17 +391,17 @@ impl Link {
     /// The packets for the next write, and whether they need a valid node session.
     pub(crate) fn output(&mut self, now: Now) -> (Vec<u8>, bool) {
         let mut packets = std::mem::take(&mut self.control);
-        let is_guarded = now.is_valid && !self.out.is_empty();
-        match (is_guarded, packets.is_empty()) {
+        let needs_lease = now.is_valid && !self.out.is_empty();
+        match (needs_lease, packets.is_empty()) {
             (true, true) => packets = std::mem::take(&mut self.out),
             (true, false) => packets.extend(std::mem::take(&mut self.out)),
             (false, _) => {}
         }
-        (packets, is_guarded)
+        (packets, needs_lease)
     }
 
     /// Whether [`Link::output`] has given the last packet.
-    pub(crate) fn has_said_all(&self) -> bool {
+    pub(crate) fn is_output_complete(&self) -> bool {
         self.admission.is_closing()
             && self.farewell.is_none()
             && self.out.is_empty()
@@ -407,7 +414,7 @@ impl Link {
     }
 
     fn heartbeat(&mut self, body: &[u8]) {
-        match (self.handshake, self.is_ours) {
+        match (self.handshake, self.has_extension) {
             (Handshake::Done, true) if body == wire::PING => {
                 wire::put_packet(&mut self.control, Kind::Heartbeat, &[])
             }
@@ -444,18 +451,18 @@ impl Link {
 
     /// JSON as this client can read it.
     fn readable<'a>(&self, json: &'a str) -> Cow<'a, str> {
-        if self.is_ours { json.into() } else { wire::escape(json) }
+        if self.has_extension { json.into() } else { wire::escape(json) }
     }
 
     /// Adds a result or an event.
     fn put(&mut self, data: Data<'_>, json: &str) {
-        data.put(&mut self.out, &if self.is_ours { json.into() } else { wire::as_object(json) });
+        data.put(&mut self.out, &if self.has_extension { json.into() } else { wire::as_object(json) });
     }
 
     fn fail(&mut self, id: Option<Id>, mut error: Value, ran: &str) {
         error["ran"] = ran.into();
         let data = match id {
-            Some(id) if self.is_ours => Data::Failure(id),
+            Some(id) if self.has_extension => Data::Failure(id),
             Some(id) => Data::Response(id),
             None => Data::Push(b"millet.error"),
         };
@@ -470,8 +477,8 @@ impl Link {
         self.fail(id, reason.json(), "no");
     }
 
-    fn leave_strangers(&mut self) {
-        if std::mem::take(&mut self.is_stranger) {
+    fn release_address_quota(&mut self) {
+        if std::mem::take(&mut self.counts_as_anonymous) {
             self.policy.leave(self.address);
         }
     }
@@ -479,7 +486,7 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.leave_strangers();
+        self.release_address_quota();
         self.policy.figures.session_ended(self.session.is_some() && !self.admission.is_closing());
     }
 }

@@ -26,13 +26,13 @@ const ENDING: usize = 2 * limits::DEPARTURES;
 static EVERYBODY_STREAM: LazyLock<StreamName> = LazyLock::new(|| StreamName::Room(EVERYBODY.into()));
 
 /// One membership.
-pub(super) struct Heard {
+pub(super) struct Subscription {
     pub(super) name: StreamName,
     /// The version of the session's rooms that the join made.
     joined: u64,
     pub(super) place: Place,
     /// Messages up to this offset were there before the connection heard the stream.
-    pub(super) missed: Option<u64>,
+    pub(super) replay_until: Option<u64>,
     end: Option<Box<End>>,
 }
 
@@ -44,20 +44,20 @@ struct End {
 
 /// What a resume shows.
 #[derive(Default)]
-pub(super) struct Shown {
+pub(super) struct ResumePoint {
     pub(super) positions: BTreeMap<String, Position>,
     /// The version of the rooms that the client was told last. Older clients do not keep it.
     pub(super) version: Option<u64>,
 }
 
 #[derive(Default)]
-pub(super) struct Streams {
+pub(super) struct Subscriptions {
     /// Each stream is here once.
-    pub(super) list: Vec<Heard>,
+    pub(super) list: Vec<Subscription>,
     /// Memberships that wait for the end of an earlier one in the same room.
-    queued: Vec<Heard>,
+    queued: Vec<Subscription>,
     /// Gaps that no copy tells, by the client's name for the stream.
-    pub(super) lost: BTreeMap<String, Position>,
+    pub(super) pending_gaps: BTreeMap<String, Position>,
     pub(super) version: u64,
     /// The client is done with the leaves up to this version; `u64::MAX` if its resume has shown no version.
     retired: u64,
@@ -72,9 +72,9 @@ pub(super) struct Streams {
     pub(super) cursor: Option<usize>,
 }
 
-impl Heard {
+impl Subscription {
     fn new(name: StreamName, joined: u64, place: Place) -> Self {
-        Self { name, joined, place, missed: None, end: None }
+        Self { name, joined, place, replay_until: None, end: None }
     }
 
     fn of(Membership { room, since, history, joined }: Membership, inherited: u64) -> Self {
@@ -101,33 +101,35 @@ impl Heard {
     }
 
     /// Ends it with a gap.
-    fn give_up(&mut self, version: u64, lost: &mut BTreeMap<String, Position>) {
+    fn end_with_gap(&mut self, version: u64, pending_gaps: &mut BTreeMap<String, Position>) {
         // A client that lets so many gather does not read, and is disconnected soon.
-        if !self.is_over() && lost.len() < 4 * limits::ROOMS {
-            lost.insert(self.name.for_client().to_owned(), self.place.earliest());
+        if !self.is_over() && pending_gaps.len() < 4 * limits::ROOMS {
+            pending_gaps.insert(self.name.for_client().to_owned(), self.place.earliest());
         }
         self.end_at(Position::default(), version);
     }
 }
 
-impl Streams {
+impl Subscriptions {
     /// `shown` is `None` for a login that is no resume.
-    pub(super) fn begin(&mut self, user: Arc<str>, admit: Admit, shown: Option<Shown>) {
+    pub(super) fn begin(&mut self, user: Arc<str>, admit: Admit, shown: Option<ResumePoint>) {
         self.list = vec![
-            Heard::new(StreamName::User(user), 0, Place::At(admit.since)),
-            Heard::new(EVERYBODY_STREAM.clone(), 0, Place::Newest(Position::default())),
+            Subscription::new(StreamName::User(user), 0, Place::At(admit.since)),
+            Subscription::new(EVERYBODY_STREAM.clone(), 0, Place::Newest(Position::default())),
         ];
         let early = self.early.take().filter(|early| early.version > admit.rooms.version);
         let mut rooms = early.map_or(admit.rooms, |early| *early);
-        let Shown { positions, version } = shown.unwrap_or(Shown { version: Some(0), ..Shown::default() });
+        let ResumePoint { positions, version } =
+            shown.unwrap_or(ResumePoint { version: Some(0), ..ResumePoint::default() });
         if version.is_none() {
             // Such a client forgets its position when it is told of a leave.
             rooms.left.list.retain(|left| positions.contains_key(&*left.membership.room));
             rooms.left.forgotten = 0;
         }
-        let resume = |heard: &mut Heard| {
-            heard.place =
-                positions.get(heard.name.for_client()).map_or(heard.place, |at| heard.place.resumed(*at));
+        let resume = |subscription: &mut Subscription| {
+            subscription.place = positions
+                .get(subscription.name.for_client())
+                .map_or(subscription.place, |at| subscription.place.resumed(*at));
         };
         self.list.iter_mut().for_each(resume);
         self.version = version.unwrap_or_default().max(admit.inherited);
@@ -135,13 +137,14 @@ impl Streams {
         // Each join and each leave makes one version. A join that replaces an inherited room looks like a leave, which
         // only tells a gap to a client that shows a room it was never in.
         let has_left_any = rooms.version > rooms.list.len() as u64;
-        self.follow(rooms, |membership| {
-            let mut heard = Heard::of(membership, admit.inherited);
-            resume(&mut heard);
-            heard
+        self.apply_rooms(rooms, |membership| {
+            let mut subscription = Subscription::of(membership, admit.inherited);
+            resume(&mut subscription);
+            subscription
         });
-        let known: BTreeSet<&str> = self.list.iter().map(|heard| heard.name.for_client()).collect();
-        self.lost
+        let known: BTreeSet<&str> =
+            self.list.iter().map(|subscription| subscription.name.for_client()).collect();
+        self.pending_gaps
             .extend(positions.into_iter().filter(|(name, _)| has_left_any && !known.contains(name.as_str())));
     }
 
@@ -151,7 +154,7 @@ impl Streams {
                 self.early = Some(Box::new(rooms));
             }
         } else if rooms.version > self.version {
-            self.follow(rooms, |membership| Heard::of(membership, 0));
+            self.apply_rooms(rooms, |membership| Subscription::of(membership, 0));
         }
     }
 
@@ -163,30 +166,30 @@ impl Streams {
     /// join has not arrived.
     pub(super) fn end_at(&mut self, last: Vec<(StreamName, Position)>) {
         let mut last = BTreeMap::from_iter(last);
-        for heard in self.list.iter_mut().chain(&mut self.queued) {
-            match last.get(&heard.name) {
-                Some(until) => heard.end_at(*until, u64::MAX),
-                None if heard.end.is_some() => {}
-                None => heard.give_up(u64::MAX, &mut self.lost),
+        for subscription in self.list.iter_mut().chain(&mut self.queued) {
+            match last.get(&subscription.name) {
+                Some(until) => subscription.end_at(*until, u64::MAX),
+                None if subscription.end.is_some() => {}
+                None => subscription.end_with_gap(u64::MAX, &mut self.pending_gaps),
             }
         }
-        for heard in &self.list {
-            last.remove(&heard.name);
+        for subscription in &self.list {
+            last.remove(&subscription.name);
         }
-        self.lost.extend(last.into_iter().map(|(name, until)| (name.for_client().to_owned(), until)));
+        self.pending_gaps.extend(last.into_iter().map(|(name, until)| (name.for_client().to_owned(), until)));
         self.is_new_to_driver = true;
     }
 
     pub(super) fn are_over(&self) -> bool {
-        self.list.iter().all(Heard::is_over)
+        self.list.iter().all(Subscription::is_over)
     }
 
     /// Ends every stream that is not over with a gap.
-    pub(super) fn give_up(&mut self) {
+    pub(super) fn end_with_gap(&mut self) {
         self.list
             .iter_mut()
             .chain(&mut self.queued)
-            .for_each(|heard| heard.give_up(u64::MAX, &mut self.lost));
+            .for_each(|subscription| subscription.end_with_gap(u64::MAX, &mut self.pending_gaps));
     }
 
     /// The oldest leave, if the client has got that room's last message.
@@ -196,7 +199,8 @@ impl Streams {
         if !self.has_ending {
             return None;
         }
-        let ending = self.list.iter().enumerate().filter_map(|(at, heard)| Some((heard.left()?, at)));
+        let ending =
+            self.list.iter().enumerate().filter_map(|(at, subscription)| Some((subscription.left()?, at)));
         ending.min().map(|(_, at)| at).filter(|at| self.list[*at].is_over())
     }
 
@@ -205,7 +209,7 @@ impl Streams {
         while let Some(at) = self.finished() {
             self.retired = self.retired.max(self.list[at].left().unwrap_or_default());
             let name = self.list.remove(at).name;
-            if let Some(next) = self.queued.iter().position(|heard| heard.name == name) {
+            if let Some(next) = self.queued.iter().position(|subscription| subscription.name == name) {
                 self.list.push(self.queued.remove(next));
             }
             self.changed();
@@ -214,14 +218,20 @@ impl Streams {
 
     /// Each stream, and whether the session is still its member.
     pub(super) fn names(&self) -> impl ExactSizeIterator<Item = (&StreamName, bool)> {
-        let is_back =
-            |name: &StreamName| self.queued.iter().any(|heard| heard.name == *name && heard.end.is_none());
-        self.list.iter().map(move |heard| (&heard.name, heard.end.is_none() || is_back(&heard.name)))
+        let is_back = |name: &StreamName| {
+            self.queued.iter().any(|subscription| subscription.name == *name && subscription.end.is_none())
+        };
+        self.list.iter().map(move |subscription| {
+            (&subscription.name, subscription.end.is_none() || is_back(&subscription.name))
+        })
     }
 
     /// Whether a resume could tell where each stream goes on.
     pub(super) fn have_begun(&self) -> bool {
-        !self.list.iter().any(|heard| matches!(heard.place, Place::Newest(_)) && !heard.is_over())
+        !self
+            .list
+            .iter()
+            .any(|subscription| matches!(subscription.place, Place::Newest(_)) && !subscription.is_over())
     }
 
     /// The rooms, and the version that a resume shows for them.
@@ -229,82 +239,91 @@ impl Streams {
     /// The client forgets everything else. So both leave out no gap that it has yet to hear: the next resume finds it again.
     pub(super) fn tell_rooms(&mut self) -> (Value, u64) {
         self.is_new_to_client = false;
-        let ending = self.list.iter().filter_map(Heard::left).min();
+        let ending = self.list.iter().filter_map(Subscription::left).min();
         let version = ending.map_or(self.version, |version| version - 1);
-        let heard = self.list.iter().skip(1).map(|heard| heard.name.for_client());
-        let rooms = heard.chain(self.lost_rooms().map(|(name, _)| name)).collect();
-        (rooms, if self.lost.is_empty() { version } else { version.min(self.retired) })
+        let subscription = self.list.iter().skip(1).map(|subscription| subscription.name.for_client());
+        let rooms = subscription.chain(self.rooms_with_only_a_gap().map(|(name, _)| name)).collect();
+        (rooms, if self.pending_gaps.is_empty() { version } else { version.min(self.retired) })
     }
 
     pub(super) fn positions(&self) -> Value {
-        let heard = self.list.iter().filter_map(|heard| match heard.place {
-            Place::At(at) => Some((heard.name.for_client(), at)),
+        let subscription = self.list.iter().filter_map(|subscription| match subscription.place {
+            Place::At(at) => Some((subscription.name.for_client(), at)),
             Place::Before(..) | Place::Newest(_) => None,
         });
-        heard
-            .chain(self.lost_rooms())
+        subscription
+            .chain(self.rooms_with_only_a_gap())
             .map(|(name, at)| (name, json!([at.stream.to_string(), at.offset])))
             .collect()
     }
 
     /// The rooms of which only a gap is left to tell.
-    fn lost_rooms(&self) -> impl Iterator<Item = (&str, Position)> {
-        let lost = self.lost.iter().map(|(name, at)| (name.as_str(), *at));
-        lost.filter(|(name, _)| self.list.iter().all(|heard| heard.name.for_client() != *name))
+    fn rooms_with_only_a_gap(&self) -> impl Iterator<Item = (&str, Position)> {
+        let pending_gaps = self.pending_gaps.iter().map(|(name, at)| (name.as_str(), *at));
+        pending_gaps
+            .filter(|(name, _)| self.list.iter().all(|subscription| subscription.name.for_client() != *name))
     }
 
     /// Takes the changes after `self.version`. `new` makes the memberships that are not heard yet.
-    fn follow(&mut self, Rooms { version, list, left }: Rooms, new: impl Fn(Membership) -> Heard) {
+    fn apply_rooms(
+        &mut self,
+        Rooms { version, list, left }: Rooms,
+        new: impl Fn(Membership) -> Subscription,
+    ) {
         let (mut all, mut before) = (Vec::new(), BTreeMap::new());
-        for heard in self.list.drain(FIXED..).chain(self.queued.drain(..)) {
-            match heard.end {
-                Some(_) => all.push(heard),
-                None => drop(before.insert(heard.joined, heard)),
+        for subscription in self.list.drain(FIXED..).chain(self.queued.drain(..)) {
+            match subscription.end {
+                Some(_) => all.push(subscription),
+                None => drop(before.insert(subscription.joined, subscription)),
             }
         }
         let mut take = |it: Membership| before.remove(&it.joined).unwrap_or_else(|| new(it));
         let known = self.version;
         for Departure { membership, until, version } in left.list.into_iter().filter(|it| it.version > known)
         {
-            let mut heard = take(membership);
+            let mut subscription = take(membership);
             match until {
-                Some(until) => heard.end_at(until, version),
-                None => heard.give_up(version, &mut self.lost),
+                Some(until) => subscription.end_at(until, version),
+                None => subscription.end_with_gap(version, &mut self.pending_gaps),
             }
-            all.push(heard);
+            all.push(subscription);
         }
         all.extend(list.into_iter().map(take));
         if left.forgotten > known {
-            before.values_mut().for_each(|heard| heard.give_up(version, &mut self.lost));
+            before
+                .values_mut()
+                .for_each(|subscription| subscription.end_with_gap(version, &mut self.pending_gaps));
             // The names of rooms that this connection has never heard are gone.
-            self.lost.insert(String::new(), Position::default());
+            self.pending_gaps.insert(String::new(), Position::default());
         }
         self.version = version;
         self.arrange(all);
     }
 
-    fn arrange(&mut self, mut all: Vec<Heard>) {
+    fn arrange(&mut self, mut all: Vec<Subscription>) {
         debug_assert_eq!(self.list.len(), FIXED, "the rooms were taken out of the list");
         debug_assert!(self.queued.is_empty(), "the rooms were taken out of the queue");
-        let mut ending: Vec<u64> = all.iter().filter_map(Heard::left).collect();
+        let mut ending: Vec<u64> = all.iter().filter_map(Subscription::left).collect();
         ending.sort_unstable();
         if let Some(&too_old) = ending.iter().rev().nth(ENDING) {
-            for mut heard in all.extract_if(.., |heard| heard.left().is_some_and(|left| left <= too_old)) {
-                heard.give_up(too_old, &mut self.lost);
+            for mut subscription in
+                all.extract_if(.., |subscription| subscription.left().is_some_and(|left| left <= too_old))
+            {
+                subscription.end_with_gap(too_old, &mut self.pending_gaps);
             }
         }
-        all.sort_unstable_by_key(|heard| heard.joined);
+        all.sort_unstable_by_key(|subscription| subscription.joined);
         self.list.reserve_exact(all.len());
         let mut names = BTreeSet::new();
-        for heard in all {
-            let is_first = ending.is_empty() || names.insert(heard.name.clone());
-            if is_first { &mut self.list } else { &mut self.queued }.push(heard);
+        for subscription in all {
+            let is_first = ending.is_empty() || names.insert(subscription.name.clone());
+            if is_first { &mut self.list } else { &mut self.queued }.push(subscription);
         }
         self.changed();
     }
 
     fn changed(&mut self) {
-        self.has_ending = self.list.iter().any(|heard| heard.end.is_some());
+        self.has_ending = self.list.iter().any(|subscription| subscription.end.is_some());
         (self.is_new_to_driver, self.is_new_to_client, self.cursor) = (true, true, None);
     }
 }

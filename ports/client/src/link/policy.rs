@@ -14,7 +14,7 @@ use millet_core::{BootTime, map::Seeded};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde_json::{Value, json};
 
-use super::storm::Storm;
+use super::storm::LoginLimiter;
 use crate::{
     Reason,
     bans::BannedNetworks,
@@ -141,7 +141,7 @@ impl Rate {
 
 /// What one address does before its logins (E32).
 #[derive(Default)]
-struct Strangers {
+struct AddressQuota {
     connections: u32,
     requests: Rate,
     failures: Rate,
@@ -158,7 +158,7 @@ pub(crate) struct Policy {
     pub(crate) is_leaving: AtomicBool,
     pub(crate) routes: Routes,
     rules: RwLock<Arc<Rules>>,
-    pub(crate) storm: Mutex<Storm>,
+    pub(crate) storm: Mutex<LoginLimiter>,
     /// Where clients reach this gateway.
     pub(crate) url: OnceLock<String>,
     /// Where they should connect, best first.
@@ -167,7 +167,7 @@ pub(crate) struct Policy {
     pub(crate) webtransport: OnceLock<Box<dyn Fn() -> Value + Send + Sync>>,
     tokens: Option<Arc<dyn Tokens>>,
     hasher: Seeded,
-    addresses: Vec<Mutex<Strangers>>,
+    addresses: Vec<Mutex<AddressQuota>>,
     pub(super) figures: Counters,
     refusals: Vec<AtomicU64>,
     /// Counts the transactions of clients that were aborted.
@@ -190,7 +190,7 @@ impl Policy {
             is_leaving: AtomicBool::new(false),
             routes,
             rules: RwLock::default(),
-            storm: Mutex::new(Storm::new()),
+            storm: Mutex::new(LoginLimiter::new()),
             url: OnceLock::new(),
             gateways: RwLock::default(),
             webtransport: OnceLock::new(),
@@ -244,14 +244,14 @@ impl Policy {
 
     /// Counts a connection without a login. False if its address has too many.
     pub(super) fn enter(&self, address: IpAddr) -> bool {
-        let mut strangers = self.strangers(address);
-        let has_room = strangers.connections < self.settings.pending_per_address;
-        strangers.connections += u32::from(has_room);
+        let mut quota = self.quota(address);
+        let has_room = quota.connections < self.settings.pending_per_address;
+        quota.connections += u32::from(has_room);
         has_room
     }
 
     pub(super) fn leave(&self, address: IpAddr) {
-        self.strangers(address).connections -= 1;
+        self.quota(address).connections -= 1;
     }
 
     /// Counts a call before a login. Refusals cost time too, so one pauses its connection's `rate`: for so long that all
@@ -262,7 +262,7 @@ impl Policy {
         rate: &mut Rate,
         now: BootTime,
     ) -> Result<(), Reason> {
-        let Strangers { requests, connections, .. } = &mut *self.strangers(address);
+        let AddressQuota { requests, connections, .. } = &mut *self.quota(address);
         let cost = SECOND / self.settings.pending_per_address.max(1);
         requests.allows(now).inspect_err(|_| rate.take(cost * *connections, now.after(limits::BURST)))?;
         requests.take(cost, now);
@@ -270,39 +270,39 @@ impl Policy {
     }
 
     /// Counts the bytes of a route dictionary before a login: a KiB is as much as a request (E32).
-    pub(super) fn may_draw(&self, address: IpAddr, bytes: usize, now: BootTime) -> bool {
+    pub(super) fn may_send_dictionary(&self, address: IpAddr, bytes: usize, now: BootTime) -> bool {
         let cost = SECOND / self.settings.pending_per_address.max(1)
             * u32::try_from(bytes).unwrap_or(u32::MAX)
             / 1024;
-        let rate = &mut self.strangers(address).dictionaries;
+        let rate = &mut self.quota(address).dictionaries;
         rate.allows(now).map(|()| rate.take(cost, now)).is_ok()
     }
 
     /// Whether the address may choose the key of another call before a login.
     pub(super) fn may_choose_key(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
-        self.strangers(address).keys.allows(now)
+        self.quota(address).keys.allows(now)
     }
 
     /// Such a call has logged nobody in.
     pub(super) fn chose_key(&self, address: IpAddr, now: BootTime) {
-        self.strangers(address).keys.take(SECOND / self.settings.failures_per_second.max(1), now);
+        self.quota(address).keys.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
 
     /// Whether the address may show another token or secret.
-    pub(super) fn may_try(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
-        self.strangers(address).failures.allows(now)
+    pub(super) fn may_authenticate(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
+        self.quota(address).failures.allows(now)
     }
 
     /// A token or a secret was a guess.
     pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
-        self.strangers(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
+        self.quota(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
 
     pub(super) fn claims(&self, token: &str) -> Result<(Token, ExtraClaims), Reason> {
         self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check_with_claims(token))
     }
 
-    fn strangers(&self, address: IpAddr) -> MutexGuard<'_, Strangers> {
+    fn quota(&self, address: IpAddr) -> MutexGuard<'_, AddressQuota> {
         // One household has a whole /64.
         let network = match address.to_canonical() {
             IpAddr::V4(v4) => u128::from(v4.to_bits()) << 64,

@@ -93,7 +93,7 @@ impl Link {
             PushVerdict::Changed(changed) => return Some(changed),
             PushVerdict::Withheld => self.streams.cursor = None,
             // Nobody has decided to withhold it, so the client is told (C2).
-            PushVerdict::Failed if self.is_ours => {
+            PushVerdict::Failed if self.has_extension => {
                 self.policy.count(Reason::MiddlewareFailed);
                 self.tell_position(index, Position { offset: at.offset + 1, ..at }, true);
             }

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::{
     Handshake, Link, Now, Token,
-    forms::{Forms, ResultBody},
-    places::Shown,
+    forms::{Capabilities, ResultBody},
+    places::ResumePoint,
 };
 use crate::{
     Farewell, Reason,
@@ -31,10 +31,10 @@ pub(super) struct Pending {
     /// Until the driver has taken it.
     login: Option<Login>,
     is_resume: bool,
-    asked: Asked,
+    origin: LoginOrigin,
     expires_ms: Option<u64>,
     /// What a resume shows, until the streams have begun.
-    shown: Option<Shown>,
+    shown: Option<ResumePoint>,
     grace_ms: Option<u64>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Renewal {
 }
 
 /// What the client waits for.
-enum Asked {
+enum LoginOrigin {
     Handshake,
     Request(Option<Id>),
     /// The answer of an open method.
@@ -125,12 +125,12 @@ impl Link {
     }
 
     /// Answers the login, once it is known where each stream begins: the client could not resume before.
-    pub(crate) fn welcome(&mut self, now: Now) {
+    pub(crate) fn answer_login(&mut self, now: Now) {
         let is_ready = self.session.is_some() && self.admission.may_pass(now.is_valid);
         let Some(pending) = self.pending.take_if(|_| is_ready && self.streams.have_begun()) else { return };
         let figures = &self.policy.figures;
         if pending.is_resume { &figures.resumes } else { &figures.logins }.fetch_add(1, Relaxed);
-        self.leave_strangers();
+        self.release_address_quota();
         let user = json!({ "user": self.user, "session": self.session });
         let mut session = user.clone();
         session["expires_in_ms"] = self.expire_at(pending.expires_ms, now).into();
@@ -147,11 +147,11 @@ impl Link {
         if self.confirms {
             session["confirmed"] = true.into();
         }
-        match pending.asked {
-            Asked::Handshake => self.answer_handshake(&user, now),
-            Asked::Request(id) => self.answer(id, &session.to_string()),
-            Asked::Method(id, result) => {
-                if self.is_ours {
+        match pending.origin {
+            LoginOrigin::Handshake => self.answer_handshake(&user, now),
+            LoginOrigin::Request(id) => self.answer(id, &session.to_string()),
+            LoginOrigin::Method(id, result) => {
+                if self.has_extension {
                     self.push("millet.session", &session);
                 }
                 self.put_result(id, &result);
@@ -167,20 +167,20 @@ impl Link {
         }
     }
 
-    pub(super) fn greet(&mut self, body: &[u8], now: Now) -> Result<(), Reason> {
+    pub(super) fn handle_handshake(&mut self, body: &[u8], now: Now) -> Result<(), Reason> {
         self.handshake = Handshake::Unanswered;
         if self.close_if_banned(now) {
             return Ok(());
         }
         // A frozen gateway takes nobody: the client may have a connection that works.
-        self.unwelcome.or((!now.is_valid).then_some(Reason::Busy)).map_or(Ok(()), Err)?;
+        self.early_refusal.or((!now.is_valid).then_some(Reason::Busy)).map_or(Ok(()), Err)?;
         // nano's clients may send nothing.
         let text = wire::read_text(if body.is_empty() { b"{}" } else { body });
         let hello: Value =
             text.and_then(|text| serde_json::from_str(&text).ok()).ok_or(Reason::BadHandshake)?;
-        self.is_ours = hello["sys"]["millet"].is_object();
+        self.has_extension = hello["sys"]["millet"].is_object();
         self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
-        self.forms = Forms::offered(&hello["sys"]["millet"]);
+        self.capabilities = Capabilities::offered(&hello["sys"]["millet"]);
         self.repeats = hello["sys"]["millet"]["repeats"] == true;
         self.confirms = hello["sys"]["millet"]["confirmed"] == true && self.policy.routes.has_outbox();
         if let Err(text) = self.policy.rules().check_version(hello["user"]["version"].as_str()) {
@@ -195,7 +195,7 @@ impl Link {
         match hello["user"]["token"].as_str() {
             Some(token) => {
                 let shown = Credentials { token: Some(token.into()), resume: None, user: None };
-                self.login(Asked::Handshake, shown, now)
+                self.login(LoginOrigin::Handshake, shown, now)
             }
             None => {
                 self.deadline = (now.boot.after(limits::ANONYMOUS), Reason::Timeout);
@@ -210,8 +210,8 @@ impl Link {
             return self.refuse(id, Reason::OtherUser);
         }
         let credentials = serde_json::from_str(body).map_err(|_| Reason::BadPacket);
-        if let Err(reason) = credentials.and_then(|shown| self.login(Asked::Request(id), shown, now)) {
-            self.refuse_login(Asked::Request(id), reason);
+        if let Err(reason) = credentials.and_then(|shown| self.login(LoginOrigin::Request(id), shown, now)) {
+            self.refuse_login(LoginOrigin::Request(id), reason);
             self.close(reason.into());
         }
     }
@@ -230,7 +230,7 @@ impl Link {
                 return self.put_result(id, &result);
             }
             Some(_) => Err(Reason::OtherUser),
-            None => self.begin(Asked::Method(id, result), user, device, None, None, now),
+            None => self.begin(LoginOrigin::Method(id, result), user, device, None, None, now),
         };
         if let Err(reason) = begun {
             self.policy.count(reason);
@@ -272,28 +272,28 @@ impl Link {
             // A resume without a token may name anybody. It counts also if the client leaves before it is refused.
             let is_unproven = pending.is_resume && pending.expires_ms.is_none() && self.session.is_none();
             if is_unproven && !matches!(reason, Reason::Busy | Reason::Leaving) {
-                self.policy.failed(self.address, self.heard);
+                self.policy.failed(self.address, self.last_seen);
             }
-            self.refuse_login(pending.asked, reason);
+            self.refuse_login(pending.origin, reason);
         }
     }
 
-    fn refuse_login(&mut self, asked: Asked, reason: Reason) {
-        match asked {
-            Asked::Method(id, _) => self.fail(id, reason.json(), "yes"),
-            Asked::Request(id) if !self.is_ours => self.fail(id, reason.json(), "no"),
+    fn refuse_login(&mut self, origin: LoginOrigin, reason: Reason) {
+        match origin {
+            LoginOrigin::Method(id, _) => self.fail(id, reason.json(), "yes"),
+            LoginOrigin::Request(id) if !self.has_extension => self.fail(id, reason.json(), "no"),
             // The farewell is the answer.
-            Asked::Request(_) | Asked::Handshake => {}
+            LoginOrigin::Request(_) | LoginOrigin::Handshake => {}
         }
     }
 
     fn login(
         &mut self,
-        asked: Asked,
+        origin: LoginOrigin,
         Credentials { token, resume, user: expected }: Credentials,
         now: Now,
     ) -> Result<(), Reason> {
-        self.policy.may_try(self.address, now.boot)?;
+        self.policy.may_authenticate(self.address, now.boot)?;
         let token = token.map(|token| self.policy.claims(&token)).transpose();
         // `Busy`: the token names a key that has yet to be fetched.
         if matches!(token, Err(Reason::BadToken | Reason::Busy)) {
@@ -315,12 +315,12 @@ impl Link {
         if resume.is_none() && self.policy.storm.lock().is_crowded(now.boot) {
             return Err(Reason::Crowded);
         }
-        self.begin(asked, user, claims.and_then(|claims| claims.device), token, resume, now)
+        self.begin(origin, user, claims.and_then(|claims| claims.device), token, resume, now)
     }
 
     fn begin(
         &mut self,
-        asked: Asked,
+        origin: LoginOrigin,
         user: Arc<str>,
         device: Option<Arc<str>>,
         token: Option<Token>,
@@ -339,7 +339,7 @@ impl Link {
             Some((name, Position::parse(&stream, offset)?))
         };
         let shown = positions.into_iter().take(2 * limits::ROOMS).map(parse).collect::<Option<_>>();
-        let shown = Shown { positions: shown.ok_or(Reason::BadPacket)?, version };
+        let shown = ResumePoint { positions: shown.ok_or(Reason::BadPacket)?, version };
         if !self.admission.ask() {
             return Err(Reason::Closed);
         }
@@ -347,7 +347,8 @@ impl Link {
         let login = Some(self.login_with(&secrets, token.as_ref()));
         let (is_resume, expires_ms) = (!secrets.is_empty(), token.map(|token| token.expires_ms));
         let shown = is_resume.then_some(shown);
-        self.pending = Some(Box::new(Pending { login, is_resume, asked, expires_ms, shown, grace_ms: None }));
+        self.pending =
+            Some(Box::new(Pending { login, is_resume, origin, expires_ms, shown, grace_ms: None }));
         (self.user, self.deadline) = (Some(user), (now.boot.after(limits::LOGIN), Reason::Busy));
         Ok(())
     }
@@ -374,13 +375,13 @@ impl Link {
 
     fn answer_handshake(&mut self, user: &Value, now: Now) {
         let mut sys = json!({ "heartbeat": self.policy.settings.heartbeat.as_secs() });
-        if self.is_ours {
+        if self.has_extension {
             sys["millet"] = json!({ "version": 1, "secret": self.secret() });
         }
-        self.tell_forms(&mut sys, now);
+        self.add_capabilities(&mut sys, now);
         let answer = json!({ "code": 200, "sys": sys, "user": user }).to_string();
         wire::put_packet(&mut self.out, Kind::Handshake, &[wire::escape(&answer).as_bytes()]);
-        (self.handshake, self.heard) = (Handshake::Answered, now.boot);
+        (self.handshake, self.last_seen) = (Handshake::Answered, now.boot);
     }
 
     fn secret(&self) -> String {

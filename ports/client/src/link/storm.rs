@@ -11,7 +11,7 @@ use millet_core::BootTime;
 pub(crate) const LOGINS_AT_ONCE: u32 = 128;
 /// While many resumes are under way, a login takes so many places. Only the user's grain can tell a forged resume from
 /// a true one, so logins slow down and never stop.
-const PLACES_BEHIND_RESUMES: u32 = 4;
+const PERMITS_BEHIND_RESUMES: u32 = 4;
 /// A login that would wait longer is refused: `crowded`.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// How long a login is assumed to take before any was measured.
@@ -21,7 +21,7 @@ const LATEST_RETURN: Duration = Duration::from_secs(20);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A gateway's logins and resumes that wait for a place or have one.
-pub(crate) struct Storm {
+pub(crate) struct LoginLimiter {
     logins: u32,
     resumes: u32,
     /// The moving average of the time for which a login keeps its place.
@@ -34,7 +34,7 @@ pub(crate) struct Storm {
     last_return: BootTime,
 }
 
-impl Storm {
+impl LoginLimiter {
     pub(crate) fn new() -> Self {
         Self {
             logins: 0,
@@ -74,7 +74,7 @@ impl Storm {
         self.logins += 1;
         // Logins by slow methods pass the check together. They must not shut the gateway for minutes.
         self.paced_until = self.paced_until.max(now).after(self.pace).min(now.after(LONGEST_WAIT));
-        self.places()
+        self.permits()
     }
 
     /// It is over. `held`: for how long it had a place, if it got one.
@@ -87,13 +87,13 @@ impl Storm {
         }
     }
 
-    fn places(&self) -> u32 {
-        if self.resumes >= LOGINS_AT_ONCE { PLACES_BEHIND_RESUMES } else { 1 }
+    fn permits(&self) -> u32 {
+        if self.resumes >= LOGINS_AT_ONCE { PERMITS_BEHIND_RESUMES } else { 1 }
     }
 
     /// The measured time between two logins.
     fn interval(&self) -> Duration {
-        self.mean * self.places() / LOGINS_AT_ONCE
+        self.mean * self.permits() / LOGINS_AT_ONCE
     }
 }
 
@@ -104,8 +104,8 @@ mod tests {
     const NOW: BootTime = BootTime(1);
 
     /// How many logins of a crowd are let in, after logins that took `held_ms` each.
-    fn admitted(held_ms: u64, resumes: u32) -> (u32, Storm) {
-        let mut storm = Storm::new();
+    fn admitted(held_ms: u64, resumes: u32) -> (u32, LoginLimiter) {
+        let mut storm = LoginLimiter::new();
         for _ in 0..1000 {
             storm.enter(false, NOW);
             storm.leave(false, Some(Duration::from_millis(held_ms)));
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_burst_over_the_ceiling_holds_others_up_for_five_seconds_at_most() {
-        let mut storm = Storm::new();
+        let mut storm = LoginLimiter::new();
         storm.set_ceiling(NonZeroU32::new(10));
         for _ in 0..2000 {
             storm.enter(false, NOW);

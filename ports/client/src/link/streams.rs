@@ -17,10 +17,12 @@ use crate::{
 impl Link {
     /// Brings what [`Link::pull`] reads into the processor's cache.
     pub(crate) fn prefetch(&self, now: Now) {
-        black_box((self.hears(now), self.output_while_listening(), self.has_finished_rooms()));
+        black_box((self.can_deliver(now), self.output_while_listening(), self.has_finished_rooms()));
         // Most messages are of the same stream as the last.
-        let heard = self.streams.cursor.and_then(|index| self.streams.list.get(index));
-        black_box(heard.map(|heard| (heard.until(), heard.missed, heard.place.earliest())));
+        let subscription = self.streams.cursor.and_then(|index| self.streams.list.get(index));
+        black_box(subscription.map(|subscription| {
+            (subscription.until(), subscription.replay_until, subscription.place.earliest())
+        }));
     }
 
     /// The streams, if they have changed, and whether the session is still a member of each. [`Link::pull`] numbers them
@@ -37,26 +39,26 @@ impl Link {
 
     /// Replaces the streams' names with equal ones, so that a room's members share one allocation.
     pub(crate) fn share_names<'a>(&mut self, names: impl Iterator<Item = &'a StreamName>) {
-        for (heard, name) in self.streams.list.iter_mut().zip(names) {
-            debug_assert!(heard.name == *name, "the names are in the order of the streams");
-            heard.name = name.clone();
+        for (subscription, name) in self.streams.list.iter_mut().zip(names) {
+            debug_assert!(subscription.name == *name, "the names are in the order of the streams");
+            subscription.name = name.clone();
         }
     }
 
     /// Whether [`Link::changed_streams`] will drop a room that was left.
     pub(crate) fn has_finished_rooms(&self) -> bool {
         // The login's answer comes before the gaps, and must not say that the client is done with their leaves.
-        let owes_gaps = self.pending.is_some() && !self.streams.lost.is_empty();
+        let owes_gaps = self.pending.is_some() && !self.streams.pending_gaps.is_empty();
         !self.admission.is_closing() && !owes_gaps && self.streams.finished().is_some()
     }
 
     /// Tells our own clients of their rooms, if those have changed.
     pub(crate) fn tell_rooms(&mut self, now: Now) {
-        if (self.streams.is_new_to_client || !self.streams.lost.is_empty()) && self.hears(now) {
+        if (self.streams.is_new_to_client || !self.streams.pending_gaps.is_empty()) && self.can_deliver(now) {
             // The rooms follow, so that the client forgets the positions of these gaps.
-            self.tell_lost();
+            self.report_pending_gaps();
             let (rooms, version) = self.streams.tell_rooms();
-            if self.is_ours {
+            if self.has_extension {
                 self.push("millet.rooms", &json!({ "rooms": rooms, "rooms_version": version }));
             }
         }
@@ -64,37 +66,43 @@ impl Link {
 
     /// Adds to the next write what follows the connection's place in a stream. True if the copy has no more for it.
     pub(crate) fn pull(&mut self, index: usize, copy: &Tail, blocks: &mut Blocks, now: Now) -> bool {
-        let hears = self.hears(now);
-        let Some(heard) = self.streams.list.get_mut(index).filter(|heard| !heard.is_over()) else {
+        let can_deliver = self.can_deliver(now);
+        let Some(subscription) =
+            self.streams.list.get_mut(index).filter(|subscription| !subscription.is_over())
+        else {
             return true;
         };
-        if !hears {
-            if let Place::Newest(_) = heard.place {
+        if !can_deliver {
+            if let Place::Newest(_) = subscription.place {
                 // It has no gap to tell.
-                heard.place.seek(copy);
+                subscription.place.seek(copy);
             }
             return false;
         }
         // A client that shows a position in a room gets its last messages, also if it was away at the leave.
-        let has_no_position = matches!(heard.place, Place::Before(..));
+        let has_no_position = matches!(subscription.place, Place::Before(..));
         // After a leave, the newer values may not be the member's.
-        if heard.until().is_none() && heard.place.skip_replaced(copy) {
+        if subscription.until().is_none() && subscription.place.skip_replaced(copy) {
             self.streams.cursor = None;
         }
-        let Some((at, gap)) = heard.place.seek(copy) else { return true };
-        let (head, is_first) = (copy.head(), heard.missed.is_none());
-        heard.missed = if gap.is_some() && !is_first { Some(0) } else { heard.missed.or(Some(head.offset)) };
-        let last = heard.until().map_or(head, |until| until.min(head)).max(at).offset;
+        let Some((at, gap)) = subscription.place.seek(copy) else { return true };
+        let (head, is_first) = (copy.head(), subscription.replay_until.is_none());
+        subscription.replay_until = if gap.is_some() && !is_first {
+            Some(0)
+        } else {
+            subscription.replay_until.or(Some(head.offset))
+        };
+        let last = subscription.until().map_or(head, |until| until.min(head)).max(at).offset;
         if gap.is_some() || has_no_position {
             self.tell_position(index, at, gap.is_some());
         }
-        if gap == Some(Gap::FellBehind) && !self.is_ours {
+        if gap == Some(Gap::FellBehind) && !self.has_extension {
             self.close(Reason::TooSlow.into());
             return true;
         }
         let reached = self.put_events(index, (copy, blocks), at, last, now);
         self.streams.list[index].place.advance(reached - at.offset);
-        if self.forms.takes_datagrams && reached == last {
+        if self.capabilities.takes_datagrams && reached == last {
             self.put_datagrams(index, copy, at.offset..last, now);
         }
         reached == last
@@ -133,23 +141,28 @@ impl Link {
         if !self.streams.are_over() && now.boot < self.deadline.0 {
             return Some(self.deadline.0);
         }
-        self.streams.give_up();
-        self.tell_lost();
+        self.streams.end_with_gap();
+        self.report_pending_gaps();
         self.streams.clear();
         None
     }
 
-    pub(super) fn hears(&self, now: Now) -> bool {
+    pub(super) fn can_deliver(&self, now: Now) -> bool {
         let is_ready = self.handshake == Handshake::Done && self.pending.is_none();
         let may_pass = self.admission.may_pass(now.is_valid) || self.has_last_messages() && now.is_valid;
         is_ready && may_pass && self.out.len() < limits::WRITE_BYTES
     }
 
-    fn tell_lost(&mut self) {
-        for (name, at) in std::mem::take(&mut self.streams.lost) {
+    fn report_pending_gaps(&mut self) {
+        for (name, at) in std::mem::take(&mut self.streams.pending_gaps) {
             // A stream that goes on keeps its position.
-            let heard = self.streams.list.iter().find(|heard| heard.name.for_client() == name);
-            self.put_position(&name, heard.map_or(at, |heard| heard.place.earliest()), true);
+            let subscription =
+                self.streams.list.iter().find(|subscription| subscription.name.for_client() == name);
+            self.put_position(
+                &name,
+                subscription.map_or(at, |subscription| subscription.place.earliest()),
+                true,
+            );
             self.streams.cursor = None;
         }
     }
@@ -164,7 +177,7 @@ impl Link {
         if is_gap {
             self.policy.figures.gaps.fetch_add(1, Relaxed);
         }
-        if self.is_ours {
+        if self.has_extension {
             put_position(&mut self.out, name, at, is_gap);
         }
     }

@@ -12,7 +12,7 @@ use crate::{
     view::{
         Carrier, ViewName, failure,
         packet::{self, Part},
-        replica::{Place, Replica},
+        replica::{Replica, WatchCursor},
     },
     wire::Id,
 };
@@ -38,14 +38,14 @@ pub(crate) struct Watch {
     room: Option<StreamName>,
     /// The session is in `room`, or it needs none.
     pub(crate) is_allowed: bool,
-    place: Place,
+    cursor: WatchCursor,
     /// The bytes of its next snapshot that have been counted against the rate.
     paid: usize,
 }
 
 /// The body of `millet.watch` and `millet.unwatch`.
 #[derive(Deserialize)]
-struct Wish {
+struct WatchRequest {
     id: u16,
     #[serde(default)]
     view: String,
@@ -67,8 +67,8 @@ impl Link {
             watch.is_allowed = watch.room.as_ref().is_none_or(is_in);
             sabotage!(C7Room, watch.is_allowed = true);
             // Its copy may be a new one.
-            if !watch.is_allowed && !matches!(watch.place, Place::Told(_)) {
-                watch.place = Place::New;
+            if !watch.is_allowed && !matches!(watch.cursor, WatchCursor::Failed(_)) {
+                watch.cursor = WatchCursor::New;
             }
         }
         Some(&watches.list)
@@ -76,14 +76,15 @@ impl Link {
 
     /// Adds to the next write what the copy has for a watch. One that is not allowed has no copy. False: try again.
     pub(crate) fn pull_view(&mut self, index: usize, copy: Option<&mut Replica>, now: Now) -> bool {
-        let hears = self.hears(now) && !self.admission.is_closing();
-        let Some(Watches { list, snapshots, .. }) = self.watches.as_deref_mut().filter(|_| hears) else {
+        let can_deliver = self.can_deliver(now) && !self.admission.is_closing();
+        let Some(Watches { list, snapshots, .. }) = self.watches.as_deref_mut().filter(|_| can_deliver)
+        else {
             return false;
         };
-        let Watch { id, place, paid, .. } = &mut list[index];
+        let Watch { id, cursor, paid, .. } = &mut list[index];
         let cost = |bytes: usize| SNAPSHOT_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
         // Before it is fetched, which costs as much as sending it.
-        if let Some(copy) = copy.as_ref().filter(|copy| *paid == 0 && copy.needs_snapshot(place)) {
+        if let Some(copy) = copy.as_ref().filter(|copy| *paid == 0 && copy.needs_snapshot(cursor)) {
             if snapshots.free_at() > now.boot {
                 return false;
             }
@@ -97,8 +98,8 @@ impl Link {
             packet::put(&mut self.out, *id, part, payload);
         };
         match copy {
-            Some(copy) => copy.pull(place, put),
-            None => place.fail(&failure("not_in_room", "this view is for the members of its room"), put),
+            Some(copy) => copy.pull(cursor, put),
+            None => cursor.fail(&failure("not_in_room", "this view is for the members of its room"), put),
         }
         true
     }
@@ -121,11 +122,11 @@ impl Link {
     fn change_watches(&mut self, body: &str, wants: bool) -> Result<(), Refusal> {
         let bad = |why: String| Refusal::Input(ErrorKind::BadArgument { why });
         let user = self.session.and(self.user.as_ref()).ok_or(Refusal::Route(Reason::NotLoggedIn))?;
-        let wish: Wish = serde_json::from_str(body)
+        let request: WatchRequest = serde_json::from_str(body)
             .map_err(|_| bad("a watch has an id from 0 to 65535, and the name of a view".into()))?;
-        let new = wants.then(|| self.find_view(&wish, user)).transpose()?;
+        let new = wants.then(|| self.find_view(&request, user)).transpose()?;
         let watches = self.watches.get_or_insert_default();
-        watches.list.retain(|watch| watch.id != wish.id);
+        watches.list.retain(|watch| watch.id != request.id);
         if wants && watches.list.len() == WATCHES {
             return Err(bad(format!("a connection watches at most {WATCHES} views; end a watch")));
         }
@@ -135,7 +136,7 @@ impl Link {
         Ok(())
     }
 
-    fn find_view(&self, Wish { id, view }: &Wish, user: &Arc<str>) -> Result<Watch, Refusal> {
+    fn find_view(&self, WatchRequest { id, view }: &WatchRequest, user: &Arc<str>) -> Result<Watch, Refusal> {
         let (grain, method) = view.rsplit_once('.').unwrap_or_default();
         let (interface, key) = grain.split_once('/').unwrap_or((grain, &**user));
         let route = self.policy.routes.views.get(interface).and_then(|views| views.get(method));
@@ -154,7 +155,7 @@ impl Link {
             user: user.clone(),
             room,
             is_allowed: false,
-            place: Place::New,
+            cursor: WatchCursor::New,
             paid: 0,
         })
     }

@@ -20,7 +20,7 @@ use tokio::{
 
 use super::{
     channels::Channels,
-    feeds::{Feeds, Subscription},
+    feeds::{FeedReader, Feeds},
     hub::Hub,
     inbox::{Driver, Inbox, Input},
     port::Port,
@@ -39,7 +39,7 @@ use crate::{
 /// Rounds before the task lets others run.
 const ROUNDS: usize = 8;
 /// A frozen connection looks this often for a thaw, in case the hub has not seen the freeze.
-const FROZEN_LOOK: Duration = Duration::from_millis(500);
+const FROZEN_POLL: Duration = Duration::from_millis(500);
 /// A connection may hold this much even when the gateway's buffers are full.
 const ALWAYS_BYTES: usize = 4 * 1024;
 
@@ -54,7 +54,7 @@ pub(super) struct Connection {
     /// The user's grain may know the connection, and has yet to be told of its end.
     owes_report: bool,
     ending: Option<Box<Ending>>,
-    subscriptions: Box<[Subscription]>,
+    feed_readers: Box<[FeedReader]>,
     watching: Option<Box<Watching>>,
     channels: Option<Channels>,
     /// The stream that is read first changes, so a busy one does not starve the others.
@@ -68,7 +68,7 @@ pub(super) struct Connection {
     is_shed: bool,
     /// Its task waits, and has left nothing to do but to write the next messages.
     is_idle: bool,
-    _seat: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// Drops the connection with its task. The connection and its inbox refer to each other.
@@ -93,7 +93,7 @@ struct Requests {
 #[derive(Default)]
 struct Ending {
     /// Those that wait for it.
-    enders: Vec<oneshot::Sender<Stage>>,
+    end_waiters: Vec<oneshot::Sender<Stage>>,
     /// Tells the user's grain.
     report: Option<BoxFuture<'static, bool>>,
 }
@@ -104,7 +104,7 @@ impl Connection {
         link: Link,
         port: Port,
         from: SocketAddr,
-        seat: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Self {
         let inbox = Arc::new(Inbox::new(from, hub.now().boot));
         hub.list(link.id, inbox.clone());
@@ -118,7 +118,7 @@ impl Connection {
             backlog: None,
             owes_report: false,
             ending: None,
-            subscriptions: Box::default(),
+            feed_readers: Box::default(),
             watching: None,
             channels: None,
             first: 0,
@@ -126,7 +126,7 @@ impl Connection {
             holds_since: None,
             is_shed: false,
             is_idle: false,
-            _seat: seat,
+            _permit: permit,
         }
     }
 
@@ -144,7 +144,7 @@ impl Connection {
 impl Driver for Connection {
     fn prefetch(&self, now: Now) {
         black_box((self.is_idle, self.armed, self.first));
-        self.subscriptions.iter().for_each(Subscription::prefetch);
+        self.feed_readers.iter().for_each(FeedReader::prefetch);
         self.link.prefetch(now);
         self.port.prefetch();
     }
@@ -199,7 +199,7 @@ impl Driver for Connection {
                     return Poll::Ready(());
                 }
             }
-            let thaw = if now.is_valid { BootTime::NEVER } else { now.boot.after(FROZEN_LOOK) };
+            let thaw = if now.is_valid { BootTime::NEVER } else { now.boot.after(FROZEN_POLL) };
             if !is_busy && self.wait(cx, timer.as_mut(), due.min(self.port.deadline).min(thaw), now) {
                 self.is_idle = now.is_valid && self.is_quiet() && !self.port.is_closed();
                 return Poll::Pending;
@@ -265,9 +265,9 @@ impl Connection {
             match input {
                 Input::Order(end, reply) if matches!(end.order, Order::End(_)) => {
                     self.link.order(*end, now);
-                    let enders = &mut self.ending.get_or_insert_default().enders;
-                    enders.retain(|ender| !ender.is_closed());
-                    enders.push(reply);
+                    let end_waiters = &mut self.ending.get_or_insert_default().end_waiters;
+                    end_waiters.retain(|waiter| !waiter.is_closed());
+                    end_waiters.push(reply);
                 }
                 Input::Order(order, reply) => {
                     self.link.order(*order, now);
@@ -356,14 +356,14 @@ impl Connection {
         let number = self.link.id.number;
         let Some(names) = self.link.changed_streams() else { return };
         let mut before: BTreeMap<_, _> =
-            std::mem::take(&mut self.subscriptions).into_iter().map(Subscription::unread).collect();
+            std::mem::take(&mut self.feed_readers).into_iter().map(FeedReader::unread).collect();
         let subscribe = |name| Feeds::subscribe(&self.hub, name, number, &self.inbox);
-        self.subscriptions = names
+        self.feed_readers = names
             .map(|(name, is_member)| {
                 before.remove(name).unwrap_or_else(|| subscribe(name)).counted(is_member)
             })
             .collect();
-        self.link.share_names(self.subscriptions.iter().map(Subscription::name));
+        self.link.share_names(self.feed_readers.iter().map(FeedReader::name));
     }
 
     /// Takes messages only when the socket has taken the last ones: they wait in the copies (E16).
@@ -378,21 +378,21 @@ impl Connection {
             self.link.hint();
         }
         self.read_copies(Copies::All, now);
-        self.link.welcome(now);
+        self.link.answer_login(now);
     }
 
     /// True if the streams have no more for it.
     fn read_copies(&mut self, copies: Copies, now: Now) -> bool {
-        let (count, mut has_all) = (self.subscriptions.len(), true);
+        let (count, mut has_all) = (self.feed_readers.len(), true);
         self.first = (self.first + 1) % count.max(1);
         for index in (self.first..count).chain(0..self.first) {
             // Views take turns with the streams at being first.
             if let (0, Copies::All, Some(watching)) = (index, copies, &mut self.watching) {
                 watching.pull(&mut self.link, now);
             }
-            let subscription = &mut self.subscriptions[index];
-            if subscription.is_room || copies == Copies::All {
-                has_all &= subscription.read(|copy, blocks| self.link.pull(index, copy, blocks, now));
+            let reader = &mut self.feed_readers[index];
+            if reader.is_room || copies == Copies::All {
+                has_all &= reader.read(|copy, blocks| self.link.pull(index, copy, blocks, now));
             }
         }
         has_all
@@ -407,7 +407,7 @@ impl Connection {
         self.share.hold(bytes);
         if bytes > ALWAYS_BYTES && !self.is_shed {
             let since = *self.holds_since.get_or_insert(now.boot);
-            for inbox in self.hub.holders.hold((since, number), bytes, self.inbox.clone()) {
+            for inbox in self.hub.shedder.hold((since, number), bytes, self.inbox.clone()) {
                 inbox.shed();
             }
         } else {
@@ -417,7 +417,7 @@ impl Connection {
 
     fn forget_age(&mut self) {
         if let Some(since) = self.holds_since.take() {
-            self.hub.holders.forget((since, self.link.id.number));
+            self.hub.shedder.forget((since, self.link.id.number));
         }
     }
 
@@ -430,8 +430,8 @@ impl Connection {
             ending.report =
                 Some(Box::pin(self.hub.clone().report(StreamName::User(user.clone()).grain(), closed)));
         }
-        for ender in ending.enders.drain(..) {
-            let _gave_up = ender.send(Stage::Ended);
+        for waiter in ending.end_waiters.drain(..) {
+            let _gave_up = waiter.send(Stage::Ended);
         }
         let is_stored = ending.report.as_mut().map_or(Poll::Ready(true), |report| report.poll_unpin(cx));
         let Poll::Ready(is_stored) = is_stored else { return false };

@@ -60,7 +60,7 @@ struct LastAttach {
 }
 
 /// A connection's membership in a stream, until it is dropped.
-pub(super) struct Subscription {
+pub(super) struct FeedReader {
     feed: Arc<Feed>,
     connection: u64,
     /// The version that the connection has read to the end.
@@ -82,7 +82,7 @@ impl Feeds {
         name: &StreamName,
         connection: u64,
         inbox: &Arc<Inbox>,
-    ) -> Subscription {
+    ) -> FeedReader {
         let mut is_new = false;
         let new = || {
             is_new = true;
@@ -93,7 +93,7 @@ impl Feeds {
         if is_new {
             feed.clone().attach(hub);
         }
-        Subscription { is_room: feed.is_room(), feed, connection, seen: 0, is_member: true }
+        FeedReader { is_room: feed.is_room(), feed, connection, seen: 0, is_member: true }
     }
 
     /// `fan_out` must serve the members that it gets: they are marked as queued.
@@ -214,7 +214,7 @@ impl State {
     }
 }
 
-impl Subscription {
+impl FeedReader {
     pub(super) fn name(&self) -> &StreamName {
         &self.feed.name
     }
@@ -252,7 +252,7 @@ impl Subscription {
     }
 }
 
-impl Drop for Subscription {
+impl Drop for FeedReader {
     fn drop(&mut self) {
         let mut state = self.feed.state.lock();
         state.members.remove(self.connection);

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 type Age = (BootTime, u64);
 
 /// The connections that hold more than a little. `T` is what reaches one.
-pub(super) struct Holders<T> {
+pub(super) struct LoadShedder<T> {
     limit: usize,
     table: Mutex<Table<T>>,
 }
@@ -21,7 +21,7 @@ struct Table<T> {
     bytes: usize,
 }
 
-impl<T> Holders<T> {
+impl<T> LoadShedder<T> {
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, table: Mutex::new(Table { by_age: BTreeMap::new(), bytes: 0 }) }
     }
@@ -52,12 +52,12 @@ mod tests {
 
     #[test]
     fn c5_the_oldest_holders_give_way_and_only_as_many_as_needed() {
-        let holders = Holders::new(100);
-        let hold = |since, bytes| holders.hold((BootTime(since), 0), bytes, since);
+        let shedder = LoadShedder::new(100);
+        let hold = |since, bytes| shedder.hold((BootTime(since), 0), bytes, since);
         assert!([hold(1, 30), hold(2, 30), hold(3, 10), hold(3, 40)].iter().all(Vec::is_empty));
         assert_eq!(hold(4, 50), [1, 2]);
-        holders.forget((BootTime(3), 0));
-        holders.forget((BootTime(1), 0));
+        shedder.forget((BootTime(3), 0));
+        shedder.forget((BootTime(1), 0));
         assert!(hold(5, 50).is_empty());
         assert_eq!(hold(6, 101), [4, 5, 6]);
     }

@@ -1,10 +1,10 @@
-//! The queues of logins and of resumes. It measures them for `link::Storm`.
+//! The queues of logins and of resumes. It measures them for `link::LoginLimiter`.
 
 use millet_core::{BootTime, Clock};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::link::{LOGINS_AT_ONCE, Storm};
+use crate::link::{LOGINS_AT_ONCE, LoginLimiter};
 
 /// Resumes never wait behind logins. A resume may spend a quarter of a second waiting for a dead gateway.
 const RESUMES_AT_ONCE: usize = 2048;
@@ -16,7 +16,7 @@ pub(super) struct Logins {
 
 /// Counts a login until it is dropped.
 pub(super) struct Ticket<'a> {
-    storm: &'a Mutex<Storm>,
+    storm: &'a Mutex<LoginLimiter>,
     clock: &'a dyn Clock,
     is_resume: bool,
     place: Option<(BootTime, SemaphorePermit<'a>)>,
@@ -30,13 +30,13 @@ impl Logins {
     /// Waits for a place. It may be dropped at any time.
     pub(super) async fn enter<'a>(
         &'a self,
-        storm: &'a Mutex<Storm>,
+        storm: &'a Mutex<LoginLimiter>,
         clock: &'a dyn Clock,
         is_resume: bool,
     ) -> Ticket<'a> {
-        let places = storm.lock().enter(is_resume, clock.boottime());
+        let permits = storm.lock().enter(is_resume, clock.boottime());
         let mut ticket = Ticket { storm, clock, is_resume, place: None };
-        let permit = if is_resume { &self.resumes } else { &self.logins }.acquire_many(places).await;
+        let permit = if is_resume { &self.resumes } else { &self.logins }.acquire_many(permits).await;
         ticket.place = permit.ok().map(|permit| (clock.boottime(), permit));
         ticket
     }

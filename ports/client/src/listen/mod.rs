@@ -57,7 +57,7 @@ use crate::{
 };
 
 /// Connections that are being told why they are not taken. More are closed without a word.
-const UNWELCOME: usize = 256;
+const REFUSALS_AT_ONCE: usize = 256;
 /// A leaving gateway asks a batch of clients to move this often (E25).
 const MOVE_EVERY: Duration = Duration::from_millis(20);
 /// The fewest clients in such a batch.
@@ -91,8 +91,8 @@ pub struct Gateway {
     policy: Arc<Policy>,
     /// Of the last node session that had a connection.
     hub: RwLock<Option<Arc<Hub>>>,
-    seats: Arc<Semaphore>,
-    unwelcome: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
+    refusal_permits: Arc<Semaphore>,
     is_stopped: AtomicBool,
 }
 
@@ -106,8 +106,8 @@ impl Gateway {
     pub fn behind(proxies: Proxies, deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
-            seats: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
-            unwelcome: Arc::new(Semaphore::new(UNWELCOME)),
+            connection_permits: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
+            refusal_permits: Arc::new(Semaphore::new(REFUSALS_AT_ONCE)),
             policy: Arc::new(Policy::new(settings, proxies, routes, deps.tokens.clone())),
             deps,
             hub: RwLock::default(),
@@ -148,20 +148,23 @@ impl Gateway {
 
     fn serve(&self, port: Port, from: SocketAddr, webtransport: Option<Upgrade>) {
         let Some(hub) = self.current_hub() else { return self.policy.count(Reason::Busy) };
-        let seat = self.seats.clone().try_acquire_owned().ok();
+        let permit = self.connection_permits.clone().try_acquire_owned().ok();
         let (secret, now) = (self.deps.entropy.next_u128(), self.deps.clock.boottime());
-        let unwelcome = seat.is_none().then_some(Reason::Full);
-        let mut link = Link::new(self.policy.clone(), hub.next_id(), from.ip(), secret, unwelcome, now);
-        match seat.filter(|_| link.is_welcome()).or_else(|| self.unwelcome.clone().try_acquire_owned().ok()) {
-            Some(seat) => {
+        let early_refusal = permit.is_none().then_some(Reason::Full);
+        let mut link = Link::new(self.policy.clone(), hub.next_id(), from.ip(), secret, early_refusal, now);
+        match permit
+            .filter(|_| link.is_accepted())
+            .or_else(|| self.refusal_permits.clone().try_acquire_owned().ok())
+        {
+            Some(permit) => {
                 if webtransport.is_some() {
                     link.allow_datagrams();
                     link.opened(webtransport, hub.now());
                 }
-                let connection = Box::new(Connection::new(hub, link, port, from, seat));
+                let connection = Box::new(Connection::new(hub, link, port, from, permit));
                 self.deps.spawner.spawn("client connection", Box::pin(connection.run()));
             }
-            None => self.policy.count(unwelcome.unwrap_or(Reason::AddressLimit)),
+            None => self.policy.count(early_refusal.unwrap_or(Reason::AddressLimit)),
         }
     }
 

@@ -48,7 +48,7 @@ pub(super) struct Port {
     /// The write under way, how far it is, and whether it needs a valid node session.
     unsent: Vec<u8>,
     sent: u32,
-    is_guarded: bool,
+    needs_lease: bool,
     /// The reads that are left, once `unsent` is the last write.
     lingering: Option<u8>,
     /// The socket is closed then: it has taken nothing for long, or has lingered enough.
@@ -64,7 +64,7 @@ impl Port {
             framing,
             unsent: Vec::new(),
             sent: 0,
-            is_guarded: false,
+            needs_lease: false,
             lingering: None,
             deadline: BootTime::NEVER,
         }
@@ -134,7 +134,7 @@ impl Port {
                 }
                 (Ok(None), _) => {
                     if has_read && self.framing.has_part() {
-                        link.is_sending(now);
+                        link.note_partial_packet(now);
                     }
                     break;
                 }
@@ -153,13 +153,13 @@ impl Port {
     /// Makes the next write from what the link has to say, unless one is under way.
     pub(super) fn fill(&mut self, link: &mut Link, now: Now) {
         if self.unsent.is_empty() && self.lingering.is_none() {
-            let (packets, is_guarded) = link.output(now);
+            let (packets, needs_lease) = link.output(now);
             self.unsent = match link.takes_pieces {
                 true => self.framing.wrap_in_pieces(packets),
-                false => self.framing.wrap(packets, link.is_ours),
+                false => self.framing.wrap(packets, link.has_extension),
             };
-            (self.sent, self.is_guarded) = (0, is_guarded);
-            if link.has_said_all() {
+            (self.sent, self.needs_lease) = (0, needs_lease);
+            if link.is_output_complete() {
                 self.framing.close(&mut self.unsent);
                 self.lingering = Some(LINGER_READS);
             }
@@ -181,13 +181,13 @@ impl Port {
         if self.unsent.is_empty() {
             return self.linger(cx, now);
         }
-        if self.is_guarded && !hub.is_valid() {
+        if self.needs_lease && !hub.is_valid() {
             self.deadline = BootTime::NEVER;
             // The driver sets its timer for a thaw when it sees the freeze itself.
             return now.is_valid;
         }
         if let Some(datagrams) = &mut self.datagrams
-            && self.is_guarded
+            && self.needs_lease
         {
             link.take_datagrams().iter().for_each(|datagram| datagrams.0.send(datagram));
         }
@@ -197,7 +197,7 @@ impl Port {
         };
         if let Poll::Ready(Ok(bytes @ 1..)) = written {
             if self.deadline != BootTime::NEVER {
-                link.has_taken(now);
+                link.note_write_progress(now);
             }
             (self.sent, self.deadline) = (self.sent + bytes as u32, BootTime::NEVER);
         }

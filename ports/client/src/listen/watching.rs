@@ -29,7 +29,7 @@ use crate::{
 /// The pauses after reads that fail, and between activations that end at once.
 const BACKOFF: Backoff = Backoff::from_millis(50, 2_000);
 /// Clients keep their value while a grain cannot be reached for this long. It is longer than a failover.
-const PATIENCE: Duration = Duration::from_secs(15);
+const UNREACHABLE_GRACE: Duration = Duration::from_secs(15);
 /// A copy that has not changed for this long keeps only its version.
 const QUIET: Duration = Duration::from_secs(2);
 
@@ -163,10 +163,10 @@ impl Reader {
     fn failed(&mut self, error: &PlatformError, since: BootTime) {
         let kind = error.kind();
         tracing::debug!(grain = %self.name.grain, %error, "a view cannot be read");
-        let may_pass = kind.is_retryable()
+        let is_transient = kind.is_retryable()
             || kind.ran() == Ran::Unknown
             || matches!(kind, millet_core::ErrorKind::DeadlineExceeded { .. });
-        if !may_pass || self.hub.deps.clock.boottime().since(since) >= PATIENCE {
+        if !is_transient || self.hub.deps.clock.boottime().since(since) >= UNREACHABLE_GRACE {
             let message = format!("the view cannot be read at the moment ({})", kind.name());
             self.view.change(|copies| copies.fail_all(failure("view_failed", &message)));
             self.share.hold(0);

@@ -66,7 +66,7 @@ impl Devices {
         let mut devices = Self::new(records);
         for session in devices.sessions_mut().filter(|session| session.record.current.is_some()) {
             (session.stage, session.synced) = (Some(Stage::Open), Some(session.record.rooms.version));
-            (session.record.is_announced, session.is_unsure) = (true, false);
+            (session.record.is_announced, session.has_hook_in_doubt) = (true, false);
             session.record.unconfirmed.clear();
         }
         devices

@@ -77,7 +77,7 @@ enum Step {
     /// The older connections are being ended (E1).
     Ending,
     /// A resume has waited long enough for that (E4).
-    Impatient,
+    WaitExpired,
 }
 
 /// How far JOINED is in this activation.
@@ -103,7 +103,7 @@ pub struct Session {
     is_grace_over: bool,
     announcing: Announcing,
     /// A JOINED or LEFT may be under way whose end is unknown (E21).
-    is_unsure: bool,
+    has_hook_in_doubt: bool,
 }
 
 impl Session {
@@ -114,7 +114,7 @@ impl Session {
             record.rooms.left = Departures::default();
         }
         let mut session = Self {
-            is_unsure: record.presence != Presence::Out,
+            has_hook_in_doubt: record.presence != Presence::Out,
             record,
             is_unsaved: false,
             waiting: VecDeque::new(),
@@ -260,14 +260,14 @@ impl Session {
         jobs.extend(self.newcomer().and_then(|login| match self.step {
             Step::Asking => Some(Job::Ask(login.connection)),
             Step::Ending if !login.resumes.is_empty() => Some(Job::Patience(login.connection)),
-            Step::Ending | Step::Impatient => None,
+            Step::Ending | Step::WaitExpired => None,
         }));
-        let is_unsure = self.is_unsure;
-        sabotage!(E21Certain, let is_unsure = false);
+        let has_hook_in_doubt = self.has_hook_in_doubt;
+        sabotage!(E21Certain, let has_hook_in_doubt = false);
         jobs.extend(match self.announcing {
             Announcing::Reminder => Some(Job::Remind(session)),
             Announcing::Joined => Some(Job::Joined(session)),
-            Announcing::No if is_unsure => Some(Job::Settle),
+            Announcing::No if has_hook_in_doubt => Some(Job::Settle),
             Announcing::No => (presence == Presence::Leaving).then_some(Job::Left(session)),
         });
         jobs
@@ -294,9 +294,9 @@ impl Session {
                 self.synced = Some(*version);
                 self.learn(*of, stage);
             }
-            (Job::Patience(_), _) => self.step = Step::Impatient,
+            (Job::Patience(_), _) => self.step = Step::WaitExpired,
             (Job::Grace(_), _) => self.is_grace_over = true,
-            (Job::Settle, _) => self.is_unsure = false,
+            (Job::Settle, _) => self.has_hook_in_doubt = false,
             (Job::Remind(_), Done::Yes) => self.announcing = Announcing::Joined,
             (Job::Joined(_), Done::Yes) => {
                 (self.announcing, self.record.is_announced) = (Announcing::No, true)
@@ -305,7 +305,7 @@ impl Session {
                 let (session, kick) = (self.record.session, self.record.kick.take());
                 (self.record, self.is_unsaved) = (Record { session, kick, ..Record::default() }, true);
             }
-            (Job::Joined(_) | Job::Left(_), _) => self.is_unsure = true,
+            (Job::Joined(_) | Job::Left(_), _) => self.has_hook_in_doubt = true,
             (Job::Ask(_) | Job::End(..) | Job::Admit(..) | Job::Watch(_) | Job::Remind(_), _) => {}
         }
         self.advance();
@@ -396,7 +396,7 @@ impl Session {
                 has_ended && unconfirmed == 0
             }
             Step::Ending => has_ended,
-            Step::Impatient => has_ended || unconfirmed < limits::LOGINS,
+            Step::WaitExpired => has_ended || unconfirmed < limits::LOGINS,
         }
     }
 
@@ -439,7 +439,7 @@ impl Session {
                 record.is_announced &= hook.is_left;
                 if !hook.is_left && self.announcing == Announcing::Joined {
                     // The calls under way lack it. They are given up, and made again.
-                    (self.announcing, self.is_unsure) = (Announcing::Reminder, true);
+                    (self.announcing, self.has_hook_in_doubt) = (Announcing::Reminder, true);
                 }
                 record.hooks.reserve_exact(1);
                 record.hooks.push(hook);

@@ -75,7 +75,7 @@ impl Excerpt<'_> {
         let (mut repeats, mut bytes) = (0, 0);
         let covered = (first.saturating_sub(reach).max(self.earliest)..first).rev().take_while(|offset| {
             let Some((since, message)) = self.copy.entry(*offset) else { return false };
-            if !self.is_heard(*offset, message) {
+            if !self.is_delivered(*offset, message) {
                 return true;
             }
             (repeats, bytes) = (repeats + 1, bytes + message.size());
@@ -104,11 +104,11 @@ impl Excerpt<'_> {
     fn events(&self, from: u64) -> impl Iterator<Item = (u64, &Message)> {
         (from..self.sent.end)
             .zip(self.copy.after(from))
-            .filter(move |(offset, message)| self.is_heard(*offset, message))
+            .filter(move |(offset, message)| self.is_delivered(*offset, message))
             .take_while(move |(_, message)| !(self.is_screened)(message.name()))
     }
 
-    fn is_heard(&self, offset: u64, message: &Message) -> bool {
+    fn is_delivered(&self, offset: u64, message: &Message) -> bool {
         !self.copy.is_replaced_before(offset, self.sent.end) && message.is_for(self.user)
     }
 

@@ -20,9 +20,9 @@ struct Follower {
     gateway: SessionId,
     confirmed: Option<u64>,
     /// An append is under way (E8).
-    is_busy: bool,
+    is_in_flight: bool,
     /// It gets an append even if nothing is new: its copy may not be what it has confirmed.
-    is_asking: bool,
+    needs_probe: bool,
 }
 
 /// What an activation that ends in order stores for the next one (E11).
@@ -51,7 +51,7 @@ impl Owner {
             Tail::new(Position { offset: base.offset.saturating_sub(earlier.len() as u64), ..base });
         earlier.into_iter().chain(messages).for_each(|message| tail.push(message, now));
         let follower =
-            |(gateway, confirmed)| Follower { gateway, confirmed, is_busy: false, is_asking: true };
+            |(gateway, confirmed)| Follower { gateway, confirmed, is_in_flight: false, needs_probe: true };
         Self { epoch, tail, followers: followers.into_iter().map(follower).collect() }
     }
 
@@ -73,12 +73,14 @@ impl Owner {
     /// A gateway wants the stream, for the first time or again.
     pub fn attach(&mut self, gateway: SessionId) {
         match self.find(gateway) {
-            Ok(at) => self.followers[at].is_asking = true,
+            Ok(at) => self.followers[at].needs_probe = true,
             Err(at) => {
                 // Most streams are a user's, with one follower.
                 self.followers.reserve_exact(1);
-                self.followers
-                    .insert(at, Follower { gateway, confirmed: None, is_busy: false, is_asking: true });
+                self.followers.insert(
+                    at,
+                    Follower { gateway, confirmed: None, is_in_flight: false, needs_probe: true },
+                );
             }
         }
     }
@@ -101,10 +103,12 @@ impl Owner {
         let (base, head) = (self.tail.base(), self.tail.head().offset);
         let oldest = base.offset;
         sabotage!(E15, let oldest = head);
-        let due =
-            self.followers.iter_mut().filter(|f| !f.is_busy && (f.is_asking || f.confirmed != Some(head)));
+        let due = self
+            .followers
+            .iter_mut()
+            .filter(|f| !f.is_in_flight && (f.needs_probe || f.confirmed != Some(head)));
         let append = |follower: &mut Follower| {
-            (follower.is_busy, follower.is_asking) = (true, false);
+            (follower.is_in_flight, follower.needs_probe) = (true, false);
             let offset = follower.confirmed.filter(|has| *has >= base.offset).unwrap_or(oldest);
             debug_assert!(offset >= base.offset, "an append begins at a message that is kept");
             sabotage!(E8, follower.confirmed = Some(head));
@@ -124,18 +128,18 @@ impl Owner {
     pub fn appended(&mut self, gateway: SessionId, answer: Option<Appended>) {
         let Ok(at) = self.find(gateway) else { return };
         let (follower, head) = (&mut self.followers[at], self.tail.head());
-        follower.is_busy = false;
+        follower.is_in_flight = false;
         match answer {
             Some(Appended::At(end)) => {
                 follower.confirmed =
                     end.filter(|end| end.stream == head.stream).map(|end| end.offset.min(head.offset));
             }
             // It has attached again since it said so.
-            Some(Appended::Unwanted) if follower.is_asking => {}
+            Some(Appended::Unwanted) if follower.needs_probe => {}
             Some(Appended::Unwanted) => drop(self.followers.remove(at)),
             None => {
                 sabotage!(E8, return);
-                follower.is_asking = true;
+                follower.needs_probe = true;
             }
         }
     }

@@ -239,7 +239,7 @@ impl UserCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::{packet::Part, replica::Place};
+    use crate::view::{packet::Part, replica::WatchCursor};
 
     /// Answers a read with one byte for each user.
     fn read(copies: &mut Copies<()>, count: u64) {
@@ -254,11 +254,11 @@ mod tests {
 
     #[test]
     fn only_a_slow_user_takes_memory_and_only_he_loses_his_patches() {
-        let (mut copies, mut places) = (Copies::default(), [Place::New, Place::New]);
+        let (mut copies, mut cursors) = (Copies::default(), [WatchCursor::New, WatchCursor::New]);
         let mut pull = |copies: &mut Copies<()>, number: u64| {
             let mut parts = Vec::new();
             copies.pull(number, |replica| {
-                replica.pull(&mut places[number as usize], |part, _| parts.push(part));
+                replica.pull(&mut cursors[number as usize], |part, _| parts.push(part));
                 true
             });
             parts

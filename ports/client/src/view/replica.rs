@@ -7,22 +7,22 @@ use super::{History, Update, Version, packet::Part};
 
 /// What a client has of a view.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Place {
+pub(crate) enum WatchCursor {
     /// Nothing from this gateway. Another one may have shown it a newer value than this copy has.
     New,
     /// It waits for a snapshot from the read with this number, or from a later one.
     Waiting(u64),
     At(Version),
     /// It was told this failure.
-    Told(Bytes),
+    Failed(Bytes),
 }
 
-impl Place {
+impl WatchCursor {
     /// Tells a failure once.
     pub(crate) fn fail(&mut self, failure: &Bytes, mut put: impl FnMut(Part, &[u8])) {
-        if !matches!(self, Self::Told(told) if told == failure) {
+        if !matches!(self, Self::Failed(told) if told == failure) {
             put(Part::Failure, failure);
-            *self = Self::Told(failure.clone());
+            *self = Self::Failed(failure.clone());
         }
     }
 }
@@ -122,45 +122,45 @@ impl Replica {
     }
 
     /// Whether a client at this place can only go on with a snapshot.
-    pub(crate) fn needs_snapshot(&self, place: &Place) -> bool {
+    pub(crate) fn needs_snapshot(&self, cursor: &WatchCursor) -> bool {
         self.failure.is_none()
-            && !matches!((place, &self.history), (Place::At(at), Some(history)) if history.after(*at).is_some())
+            && !matches!((cursor, &self.history), (WatchCursor::At(at), Some(history)) if history.after(*at).is_some())
     }
 
     /// Gives `put` what follows a place, or notes that a snapshot is wanted.
-    pub(crate) fn pull(&mut self, place: &mut Place, mut put: impl FnMut(Part, &[u8])) {
-        let read = match *place {
-            Place::New | Place::Told(_) | Place::At(_) => self.reads + 1,
-            Place::Waiting(read) => read,
+    pub(crate) fn pull(&mut self, cursor: &mut WatchCursor, mut put: impl FnMut(Part, &[u8])) {
+        let read = match *cursor {
+            WatchCursor::New | WatchCursor::Failed(_) | WatchCursor::At(_) => self.reads + 1,
+            WatchCursor::Waiting(read) => read,
         };
         match &self.failure {
-            Some((at, _)) if *at < read && matches!(place, Place::New | Place::Waiting(_)) => {
-                return self.want(place, read);
+            Some((at, _)) if *at < read && matches!(cursor, WatchCursor::New | WatchCursor::Waiting(_)) => {
+                return self.want(cursor, read);
             }
-            Some((_, failure)) => return place.fail(failure, put),
+            Some((_, failure)) => return cursor.fail(failure, put),
             None => {}
         }
-        if self.needs_snapshot(place) {
+        if self.needs_snapshot(cursor) {
             if let Some(refusal) = &self.refusal {
-                return place.fail(refusal, put);
+                return cursor.fail(refusal, put);
             }
             // A client that is behind this copy needs no further read, if the snapshot is the newest value.
-            let is_newest = |it: &Snapshot| matches!(place, Place::At(_)) && it.read == self.reads;
+            let is_newest = |it: &Snapshot| matches!(cursor, WatchCursor::At(_)) && it.read == self.reads;
             sabotage!(C7Fresh, let read = 0);
             let Some(snapshot) = self.snapshot.as_ref().filter(|it| it.read >= read || is_newest(it)) else {
-                return self.want(place, read);
+                return self.want(cursor, read);
             };
             put(Part::Snapshot, &snapshot.bytes);
-            *place = Place::At(snapshot.version);
+            *cursor = WatchCursor::At(snapshot.version);
         }
-        if let (Place::At(at), Some(history)) = (place, &self.history) {
+        if let (WatchCursor::At(at), Some(history)) = (cursor, &self.history) {
             history.after(*at).into_iter().flatten().for_each(|patch| put(Part::Patch, patch));
             *at = history.head();
         }
     }
 
-    fn want(&mut self, place: &mut Place, read: u64) {
-        (*place, self.wanted) = (Place::Waiting(read), self.wanted.max(Some(read)));
+    fn want(&mut self, cursor: &mut WatchCursor, read: u64) {
+        (*cursor, self.wanted) = (WatchCursor::Waiting(read), self.wanted.max(Some(read)));
     }
 }
 
@@ -189,21 +189,21 @@ mod tests {
     #[test]
     fn a_new_watch_hears_no_old_failure_and_a_refused_snapshot_harms_nobody_else() {
         let mut host = Host(0, History::at(Version { series: 0, count: 0 }));
-        let (mut copy, mut place) = (Replica::default(), Place::New);
-        let pull = |copy: &mut Replica, place: &mut Place| {
+        let (mut copy, mut cursor) = (Replica::default(), WatchCursor::New);
+        let pull = |copy: &mut Replica, cursor: &mut WatchCursor| {
             let mut parts = Vec::new();
-            copy.pull(place, |part, _| parts.push(part));
+            copy.pull(cursor, |part, _| parts.push(part));
             parts
         };
         copy.fail("old".into());
-        assert_eq!(pull(&mut copy, &mut place), []);
+        assert_eq!(pull(&mut copy, &mut cursor), []);
         for part in [Part::Snapshot, Part::Patch] {
             host.1.push(host.bytes());
             let update = host.answer(&mut copy);
             copy.update(update);
-            assert_eq!(pull(&mut copy, &mut place), [part]);
+            assert_eq!(pull(&mut copy, &mut cursor), [part]);
             copy.refuse_snapshots("full".into());
-            assert_eq!(pull(&mut copy, &mut Place::New), [Part::Failure]);
+            assert_eq!(pull(&mut copy, &mut WatchCursor::New), [Part::Failure]);
         }
     }
 
@@ -214,7 +214,7 @@ mod tests {
         ) {
             let mut host = Host(0, History::at(Version { series: 0, count: 0 }));
             let (mut copies, mut answers) = ([Replica::default(), Replica::default()], [None, None]);
-            let (mut gateway, mut place, mut seen) = (0, Place::New, 0);
+            let (mut gateway, mut cursor, mut seen) = (0, WatchCursor::New, 0);
             let settle = [(2, 0), (2, 1), (7, 0)].repeat(6);
             for (step, n) in steps.into_iter().chain(settle) {
                 match step {
@@ -228,8 +228,8 @@ mod tests {
                         None => answers[n] = Some(host.answer(&mut copies[n])),
                     },
                     4 => copies[n].trim(),
-                    5 => (gateway, place) = (n, Place::New),
-                    _ => copies[gateway].pull(&mut place, |part, bytes| {
+                    5 => (gateway, cursor) = (n, WatchCursor::New),
+                    _ => copies[gateway].pull(&mut cursor, |part, bytes| {
                         let value = u64::from_be_bytes(bytes.try_into().unwrap());
                         assert!(if part == Part::Patch { value == seen + 1 } else { value >= seen });
                         seen = value;

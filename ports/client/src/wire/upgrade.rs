@@ -122,23 +122,23 @@ fn joined(request: &Request, name: &str) -> String {
 
 /// Programs send no origin, or the address that they have dialled. Other pages must be listed.
 fn is_allowed(origin: &str, host: &str, origins: &[String]) -> bool {
-    let (origin, host) = (Place::of(origin), Place::of(host));
-    let is_any = |place: &Place| place.port.is_none();
+    let (origin, host) = (Origin::of(origin), Origin::of(host));
+    let is_any = |origin: &Origin| origin.port.is_none();
     origin.host == host.host
         && (origin.port == host.port || is_any(&host) || is_any(&origin) && origin.scheme.is_empty())
-        || origins.iter().any(|listed| listed == "*" || Place::of(listed) == origin)
+        || origins.iter().any(|listed| listed == "*" || Origin::of(listed) == origin)
 }
 
 /// An origin or a host, in the form in which they are compared (RFC 6454, section 4).
 #[derive(PartialEq, Eq)]
-struct Place {
+struct Origin {
     scheme: String,
     host: String,
     /// The scheme's default where none is written.
     port: Option<u16>,
 }
 
-impl Place {
+impl Origin {
     fn of(text: &str) -> Self {
         let text = text.to_ascii_lowercase();
         let (scheme, authority) = text.split_once("://").unwrap_or(("", &text));

@@ -14,7 +14,7 @@ use millet_edge::{
 use millet_runtime::Ctx;
 
 use super::{User, jobs};
-use crate::{hooks::News, outlet::now, watches::Watch};
+use crate::{hooks::HookCalls, outlet::now, watches::Watch};
 
 /// What is under way for one session.
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub(super) struct Work {
     /// [`Job::Watch`], which is an idle session's only job. A session has one at most.
     watch: Option<(ConnectionId, Watch)>,
     /// A JOINED or LEFT whose job has ended in silence.
-    news: Option<Box<News>>,
+    hook_calls: Option<Box<HookCalls>>,
     /// When the grace period ends, while its job runs.
     grace_until: BootTime,
 }
@@ -64,7 +64,7 @@ impl User {
                 }
             }
             if self.devices().sessions().all(|session| session.record().unconfirmed.is_empty()) {
-                self.last = Box::default();
+                self.kick_positions = Box::default();
             }
             for index in 0..count {
                 let jobs = self.devices().session(index).jobs();
@@ -76,7 +76,7 @@ impl User {
                 }
                 self.work[index].running.shrink_to_fit();
             }
-            self.sleep_if_at_rest();
+            self.free_sessions_if_idle();
         })
     }
 
@@ -92,16 +92,18 @@ impl User {
             self.work[index].grace_until = now(ctx).after(grace);
         }
         let repeated =
-            self.work[index].news.take_if(|news| news.is_of(&job, &record.hooks)).map(|news| *news);
-        let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
-            Some(news) => news.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed(),
+            self.work[index].hook_calls.take_if(|calls| calls.is_of(&job, &record.hooks)).map(|calls| *calls);
+        let (work, handle) = abortable(match repeated.or_else(|| HookCalls::of(&job, &record.hooks)) {
+            Some(calls) => {
+                calls.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed()
+            }
             None => jobs::work(ctx, &job, self, index, grace).map(|done| (done, None)).boxed(),
         });
         let started = (job.clone(), handle.clone());
         let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
-            Ok((done, news)) if !handle.is_aborted() => {
-                let kept = &mut user.work[index].news;
-                *kept = news.map(Box::new).or(kept.take());
+            Ok((done, hook_calls)) if !handle.is_aborted() => {
+                let kept = &mut user.work[index].hook_calls;
+                *kept = hook_calls.map(Box::new).or(kept.take());
                 user.done(ctx, index, &job, done)
             }
             Ok(_) | Err(_) => Box::pin(async {}),

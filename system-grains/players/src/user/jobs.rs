@@ -20,7 +20,7 @@ use super::{
 use crate::{RETRY, ask_gateway};
 
 /// A resume waits this long for the old gateway to confirm the end.
-const PATIENCE: Duration = Duration::from_millis(250);
+const RESUME_WAIT: Duration = Duration::from_millis(250);
 /// A gateway that takes longer to say whether a newcomer still waits loses its turn; it repeats the login.
 const ASK: Duration = Duration::from_secs(2);
 
@@ -39,7 +39,7 @@ pub(crate) fn work(
         Job::End(to, farewell) => {
             let mut end = Ordered::new(*to, Order::End(farewell.clone()));
             if farewell.reason == Reason::Kicked {
-                end.last = user.last.to_vec();
+                end.last = user.kick_positions.to_vec();
                 end.banned_until_ms = user.devices().ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
             }
             tell(out, *to, end, limits::CALL_SETTLED).boxed()
@@ -51,7 +51,7 @@ pub(crate) fn work(
             admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
             tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
-        Job::Patience(_) => wait(PATIENCE),
+        Job::Patience(_) => wait(RESUME_WAIT),
         Job::Grace(_) => wait(grace),
         Job::Settle => wait(limits::CALL_SETTLED),
         &Job::Remind(session) => {
@@ -68,7 +68,7 @@ pub(crate) fn work(
             })
         }
         Job::Watch(_) => unreachable!("`Watches` does this"),
-        Job::Joined(_) | Job::Left(_) => unreachable!("these are `News`"),
+        Job::Joined(_) | Job::Left(_) => unreachable!("these are `HookCalls`"),
     }
 }
 
