@@ -13,7 +13,7 @@ use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome};
 use crate::{Active, Cause, Finished, Lent, Try, errors::fail, fields::field::Visitor, state::Job};
 
 /// Between two looks at whether it has waited long enough.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps a dormant activation from ending.
 pub struct InboxUser(Active);
@@ -43,7 +43,7 @@ impl Active {
     /// `decided` may say so at any time, and otherwise keeps the waker.
     ///
     /// Cancel safety: it must run to its end, as a turn does.
-    pub async fn doze(&self, decided: &(dyn Fn(&Waker) -> Option<bool> + Sync)) -> bool {
+    pub async fn run_dormant(&self, decided: &(dyn Fn(&Waker) -> Option<bool> + Sync)) -> bool {
         if self.state().dormant.is_none() {
             return true;
         }
@@ -52,11 +52,11 @@ impl Active {
                 Some(starts) => Poll::Ready(Err(starts)),
                 None => self.next_dormant_job(cx.waker()),
             });
-            match tokio::time::timeout(LOOK_EVERY, next).await {
+            match tokio::time::timeout(POLL_INTERVAL, next).await {
                 Ok(Ok(job)) => job(&mut NoGrain(self)).await,
                 Ok(Err(false)) => return false,
                 Ok(Err(true)) => {
-                    self.rouse();
+                    self.end_dormancy();
                     return true;
                 }
                 Err(_) => {}
@@ -65,7 +65,7 @@ impl Active {
     }
 
     /// Has a dormant activation create its grain.
-    pub fn rouse(&self) {
+    pub fn end_dormancy(&self) {
         let mut state = self.state();
         let Some(mut dormant) = state.dormant.take() else { return };
         let count = dormant.jobs.len();

@@ -6,7 +6,7 @@
 //! - `transaction` (G10), `inbox` and its `sweeps` (G9), `once` (G11). `answering` gives them other nodes' requests.
 //! - `recording` adds an entry of the grain's `history` to each commit (G13).
 //! - `watch`: what the crate `millet-views` needs of an activation.
-//! - `loan`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
+//! - `borrowed`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
 //! - `pipeline`: an activation's staged commits, and the outputs that wait for them. `sending` takes them from the node's
 //!   queue to the store. `storing`: one commit.
 //! - `active`, `state`: one activation. `lent`: its grain. `node`: what activations share.
@@ -14,18 +14,18 @@
 //! - `tries`: a turn that may run again.
 //! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
 
-// The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
+// The examples here are copies of compiled code, which tidy compares. `moved_rows test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 
 mod active;
 mod answering;
+mod borrowed;
 mod dormancy;
 mod errors;
 pub mod fields;
 pub mod history;
 pub mod inbox;
 mod lent;
-mod loan;
 mod message;
 mod node;
 mod once;

@@ -6,7 +6,7 @@ use std::{
     task::Waker,
 };
 
-use crate::fields::{PagedTable, cargo::Cargo};
+use crate::fields::{PagedTable, moved_rows::MovedRows};
 use millet_core::{
     BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, RequestId, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
@@ -35,9 +35,9 @@ pub struct Commits {
     /// One of its commits has failed, so the queue takes no further one. Read and written under the queue's lock.
     pub(crate) has_failed: AtomicBool,
     /// A transaction that holds the grain has another call, or an outcome.
-    pub(crate) holder_has_news: Notify,
+    pub(crate) holder_wakeup: Notify,
     /// Held from a read of the inbox until what was taken from it is stored.
-    pub(crate) inbox: tokio::sync::Mutex<Reader>,
+    pub(crate) inbox: tokio::sync::Mutex<InboxProgress>,
     /// Shared by the sent transactions that go on beside the passes.
     pub(crate) slow_messages: Arc<tokio::sync::RwLock<()>>,
 }
@@ -71,7 +71,7 @@ pub(crate) struct State {
     pub(crate) journal: Option<Arc<Journal>>,
     pub(crate) driver: Driver,
     pub(crate) pipeline: Pipeline,
-    pub(crate) lock: Lock<Box<Joining>>,
+    pub(crate) lock: Lock<Box<WaitingCall>>,
     pub(crate) grace: Grace,
     /// Methods with `&self` that have sent or set a timer in a transaction. They no longer share the grain.
     pub(crate) writing_readers: Vec<MethodId>,
@@ -85,10 +85,10 @@ impl Commits {
         let mut state = self.state();
         state.closed = Some(why.clone());
         state.turns = None;
-        let (jobs, joining) = ((std::mem::take(&mut state.jobs), state.dormant.take()), state.lock.close());
+        let (jobs, waiter) = ((std::mem::take(&mut state.jobs), state.dormant.take()), state.lock.close());
         drop(state);
         drop(jobs);
-        joining.into_iter().for_each(|joining| joining.refuse(why.clone()));
+        waiter.into_iter().for_each(|waiter| waiter.refuse(why.clone()));
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -151,7 +151,7 @@ pub(crate) struct Driver {
 
 /// What one pass over an inbox leaves to the next.
 #[derive(Default)]
-pub(crate) struct Reader {
+pub(crate) struct InboxProgress {
     /// How many messages were due.
     pub(crate) due_count: usize,
     /// The sent transactions that go on beside the passes, with their senders.
@@ -184,14 +184,14 @@ pub(crate) struct LockRequest {
     /// The turns that wait for the transaction, if it waits here for as long as it takes.
     pub(crate) callers: Option<Callers>,
     /// The transaction's removed rows, if the answer takes them back to a caller.
-    pub(crate) cargo: Option<Arc<Cargo>>,
+    pub(crate) moved_rows: Option<Arc<MovedRows>>,
 }
 
 /// Turns outside a transaction that wait for it: the id of their call, their chain, and since when it waits here.
 pub type Callers = (RequestId, Chain, BootTime);
 
 /// A request that waits for the lock.
-pub(crate) struct Joining {
+pub(crate) struct WaitingCall {
     pub(crate) number: u64,
     pub(crate) request: LockRequest,
     pub(crate) answer: oneshot::Sender<Joined>,
@@ -200,7 +200,7 @@ pub(crate) struct Joining {
 /// An error means that no method has run, unless it is `Unknown`.
 pub(crate) type Joined = Result<(Outcome, Members), ErrorKind>;
 
-impl Joining {
+impl WaitingCall {
     pub(crate) fn refuse(self, why: ErrorKind) {
         drop(self.answer.send(Err(why)));
     }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::{
     Active, Commits, Node,
-    loan::Needs,
+    borrowed::Needs,
     wire::{Kind, METHOD, encode},
 };
 

@@ -15,7 +15,7 @@ use millet_core::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    fields::cargo::CarriedRows,
+    fields::moved_rows::CarriedRows,
     rules::{
         Attempt, Verdict,
         lock::Access,

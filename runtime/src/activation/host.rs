@@ -121,7 +121,9 @@ impl Host {
 
     /// Activates a grain without a message, unless it is active.
     pub(crate) fn begin(&self, key: &Key) {
-        self.begin_with(key, &mut |act, _| act.commits().into_iter().for_each(|_| act.active().rouse()));
+        self.begin_with(key, &mut |act, _| {
+            act.commits().into_iter().for_each(|_| act.active().end_dormancy())
+        });
     }
 
     /// As `begin`. `prepare` sees the activation, and whether it is new, before a new one starts.

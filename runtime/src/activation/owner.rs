@@ -47,7 +47,7 @@ impl Owner for Activation {
     fn count_saves(&self, count: u64) {
         self.host.deps.counters.saves.add(count);
     }
-    fn unsettle(&self) {
+    fn mark_write_in_doubt(&self) {
         self.flags.set(Flag::SaveFailed);
         self.host.mark_unsettled(&self.key);
     }
@@ -58,7 +58,7 @@ impl Owner for Activation {
     }
     fn end_stale(self: Arc<Self>, why: &str) {
         if !self.flags.has(Flag::SaveFailed) {
-            self.unsettle();
+            self.mark_write_in_doubt();
             self.host.failed(&self.key, self.does(), why);
             // Or shared turns could join one another for ever.
             self.push_system(System::End(EndReason::SaveFailed, None));

@@ -147,7 +147,7 @@ impl AnyCtx {
         }
         if is_discarded {
             Box::pin(save_policy::discard_turn(&self.act, g)).await;
-        } else if let Err(kind) = save_policy::settle(&self.act, g, self.header.deadline).await {
+        } else if let Err(kind) = save_policy::end_turn(&self.act, g, self.header.deadline).await {
             // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
             let why = match kind {
                 ErrorKind::Unknown { why } => why,

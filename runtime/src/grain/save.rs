@@ -8,7 +8,7 @@ use crate::{
     activation::{any_ctx::AnyCtx, any_grain::AnyGrain},
     state::{
         fields::fields,
-        save_policy::{has_sent, save_now, staged},
+        save_policy::{has_sent, save_now, wait_for_staged},
     },
 };
 
@@ -41,7 +41,7 @@ impl AnyCtx {
                 return Ok(());
             }
             self.note_act();
-            staged(&**act).await?;
+            wait_for_staged(&**act).await?;
             if act.has_history() {
                 self.note_cause_in(state, act.does());
             }

@@ -1,7 +1,7 @@
 //! What a host does for an operator who reads or replaces a stored state.
 
 use bytes::Bytes;
-use millet_commit::fields::{field::Visitor, retry::answered};
+use millet_commit::fields::{field::Visitor, retry::catch_store_panic};
 use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
 
 use crate::{
@@ -50,7 +50,7 @@ impl Host {
             let mut all = Vec::new();
             for slot in self.sample(key, fields::slots)? {
                 let name = slot.name;
-                let stored = answered(slot.store.look(&grain, name)).await;
+                let stored = catch_store_panic(slot.store.look(&grain, name)).await;
                 let stored = stored.map_err(|e| format!("state {name:?}: {e}"))?;
                 let problem = self.sample(key, |g| fits(g, name, stored.value.as_ref()))?.err();
                 all.push(StoredState { name, version: stored.version, value: stored.value, problem });

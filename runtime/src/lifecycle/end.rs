@@ -70,7 +70,7 @@ pub(crate) async fn activation_failed(act: &Arc<Activation>, mut kind: ErrorKind
 pub(crate) async fn deactivate(act: &Arc<Activation>, mut g: Box<dyn AnyGrain>, reason: EndReason) {
     act.go(Event::Ending);
     // Whatever ends it, the turns that were staged before get their commit and their answers.
-    let reason = match save_policy::staged(&**act).await {
+    let reason = match save_policy::wait_for_staged(&**act).await {
         Err(_) if reason.is_orderly() => EndReason::SaveFailed,
         Ok(()) | Err(_) => reason,
     };

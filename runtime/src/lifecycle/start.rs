@@ -51,7 +51,7 @@ pub(crate) async fn activate(
         Progress::Unclaimed(now) => {
             let previous = claim(act, now).await.inspect_err(refuse_order)?;
             if act.flags.has(Flag::Commits) {
-                Box::pin(doze(act, previous.is_some())).await?;
+                Box::pin(run_dormant(act, previous.is_some())).await?;
             }
             (previous, create_checked(act))
         }
@@ -78,13 +78,13 @@ pub(crate) async fn activate(
 }
 
 /// An activation that was begun for its inbox waits here until its grain is needed. One that has moved here has timers.
-async fn doze(act: &Arc<Activation>, has_moved: bool) -> Result<(), ErrorKind> {
+async fn run_dormant(act: &Arc<Activation>, has_moved: bool) -> Result<(), ErrorKind> {
     let active = act.active();
     if has_moved {
-        active.rouse();
+        active.end_dormancy();
     }
     act.note_done();
-    active.doze(&|waker| act.needs_grain(waker)).await.then_some(()).ok_or(ErrorKind::Fenced)
+    active.run_dormant(&|waker| act.needs_grain(waker)).await.then_some(()).ok_or(ErrorKind::Fenced)
 }
 
 /// Loads the states and runs `activate`. Returns when that began. A panic of `persist` is left to the caller.
@@ -227,7 +227,7 @@ async fn run_activate(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<Boo
     }
     ctx.note_cause(g, "(being activated)");
     if g.is_dirty() || save_policy::has_sent(act) {
-        Box::pin(save_policy::settle(act, g, ctx.header.deadline))
+        Box::pin(save_policy::end_turn(act, g, ctx.header.deadline))
             .await
             .map_err(|e| failed(e.to_string()))?;
     }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use millet_commit::{
     OperatorWrite,
-    fields::{Owner as _, loading::load_into, retry::answered},
+    fields::{Owner as _, loading::load_into, retry::catch_store_panic},
     save,
 };
 use millet_core::{
@@ -106,7 +106,7 @@ async fn written(
             let (token, shard) = (act.token(), act.shard());
             let table = Write { grain: &act.id(), slot: slot.name, shard, token, version: stored.version };
             act.host.mark_unsettled(&act.key);
-            let removed = answered(remove_rows(&*slot.store, table)).await;
+            let removed = catch_store_panic(remove_rows(&*slot.store, table)).await;
             removed.map(|(version, _)| version).map_err(|e| ErrorKind::Unknown { why: e.to_string() })
         }
     };

@@ -34,7 +34,7 @@ pub(crate) fn note_turn(act: &Activation) -> bool {
 }
 
 /// Waits for the commits of earlier turns.
-pub(crate) async fn staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
+pub(crate) async fn wait_for_staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
     match owner.staged_commits() {
         Some(stored) => stored.await,
         None => Ok(()),
@@ -65,7 +65,7 @@ pub(crate) fn arm_purge(act: &Arc<Activation>, g: &mut dyn AnyGrain) {
 
 /// The end of a turn: commits its sends and changed write-through states, and arms the flush of write-behind ones. A hot
 /// grain does not wait for the commit.
-pub(crate) async fn settle(
+pub(crate) async fn end_turn(
     act: &Arc<Activation>,
     g: &mut dyn AnyGrain,
     until: BootTime,
@@ -87,7 +87,7 @@ pub(crate) async fn settle(
         return if act.host.options.is_hot && !active.commits().is_crowded() {
             Ok(())
         } else {
-            staged(&**act).await
+            wait_for_staged(&**act).await
         };
     }
     let has_tables = direct::save(&**act, &mut fields(g), Due::Through, until).await?;
@@ -106,7 +106,7 @@ pub(crate) async fn discard_turn(act: &Arc<Activation>, g: &mut dyn AnyGrain) {
     visit(g, |field| has_changed |= field.is_touched());
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     if has_changed
-        && staged(&**act).await.is_ok()
+        && wait_for_staged(&**act).await.is_ok()
         && save_now(act, &mut fields(g), Due::Earlier, until).await.is_ok()
     {
         let why = "the turn has failed after a refused send, so its changes were not saved".into();
@@ -119,7 +119,7 @@ pub(crate) async fn flush(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result
     if has_sent(act) {
         act.active().stage_turn(&mut fields(g)).await?;
     }
-    staged(&**act).await?;
+    wait_for_staged(&**act).await?;
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     // Apart, so that a write-behind state cannot keep the others from their commit (G8).
     save_now(act, &mut fields(g), Due::Through, until).await?;

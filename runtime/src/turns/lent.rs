@@ -47,7 +47,7 @@ pub(super) fn lend<'a>(
         });
         if let Err(panic) = served.await {
             // A transaction may have its changes (T2).
-            act.unsettle();
+            act.mark_write_in_doubt();
             answer_panic(act, panic, "persist");
             lent.has_panicked = true;
         }

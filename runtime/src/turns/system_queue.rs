@@ -143,5 +143,5 @@ async fn background_turn(
     if !run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
         return Ok(());
     }
-    Box::pin(save_caught(act, save_policy::settle(act, g, ctx.header.deadline))).await
+    Box::pin(save_caught(act, save_policy::end_turn(act, g, ctx.header.deadline))).await
 }

@@ -26,7 +26,7 @@ pub struct CommitQueue(Mutex<Contents>);
 
 #[derive(Default)]
 pub(crate) struct Contents {
-    pub(crate) stages: Queue<Released, oneshot::Sender<Ended>>,
+    pub(crate) stages: Queue<QueuedActivation, oneshot::Sender<CommitOutcome>>,
     /// By the number of their hold. A hold takes its offer back before it ends, so both sides agree on the outcome (Q5).
     pub(crate) offers: BTreeMap<u64, Offer>,
     /// The requests that are retried without a queue (Q9), the newer ones first. They outlive their first activation.
@@ -35,14 +35,14 @@ pub(crate) struct Contents {
 
 /// An activation in the queue, compared by identity.
 #[derive(Clone)]
-pub(crate) struct Released(pub(crate) Active);
+pub(crate) struct QueuedActivation(pub(crate) Active);
 
 /// A held grain that the queue may free.
 pub(crate) struct Offer {
     pub(crate) active: Active,
     pub(crate) attempt: Attempt,
     pub(crate) recorded: Option<Box<Recorded>>,
-    pub(crate) taken: Option<(Place, Taken)>,
+    pub(crate) taken: Option<(QueuePosition, Taken)>,
 }
 
 /// What the queue has taken of a held grain.
@@ -55,14 +55,14 @@ pub(crate) enum Taken {
 
 /// Where an activation's last commit is.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Place {
+pub(crate) struct QueuePosition {
     pub(crate) ticket: Ticket,
     /// How many stages the activation was in with it.
     pub(crate) depth: usize,
 }
 
 /// The end of a transaction's commit.
-pub(crate) struct Ended {
+pub(crate) struct CommitOutcome {
     pub(crate) handed: Handed,
     /// The released activations have passed the exit check (R12). They may end in order at any time after it.
     pub(crate) is_checked: bool,
@@ -74,28 +74,28 @@ impl CommitQueue {
     }
 }
 
-impl From<Handed> for Ended {
+impl From<Handed> for CommitOutcome {
     fn from(handed: Handed) -> Self {
         Self { handed, is_checked: false }
     }
 }
 
-impl Ord for Released {
+impl Ord for QueuedActivation {
     fn cmp(&self, other: &Self) -> Ordering {
         Arc::as_ptr(&self.0.commits).cmp(&Arc::as_ptr(&other.0.commits))
     }
 }
 
-impl PartialOrd for Released {
+impl PartialOrd for QueuedActivation {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Released {
+impl PartialEq for QueuedActivation {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Released {}
+impl Eq for QueuedActivation {}

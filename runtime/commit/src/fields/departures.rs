@@ -5,7 +5,7 @@ use bytes::Bytes;
 use millet_json::versioned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{cargo::RowId, slots::Slot};
+use super::{moved_rows::RowId, slots::Slot};
 
 /// Of one table. Empty unless its slot has met unknown fields.
 #[derive(Default)]

@@ -13,10 +13,10 @@ use millet_json::{
 };
 
 use super::{
-    cargo::{Cargo, Carried, RowId},
     departures::{Departure, type_hash, without_version},
     field::{Fields, try_each},
-    pairing::{Old, Traits, pair},
+    moved_rows::{Carried, MovedRows, RowId},
+    pairing::{Old, RowIdentity, pair},
     rows::{Row, Rows},
     slots::Slot,
 };
@@ -60,25 +60,25 @@ pub(crate) fn follow(fields: Fields<'_>) -> Result<(), String> {
             (has_changed, has_unknown) = (true, has_unknown || table.slot.has_unknown());
         }
     });
-    let cargo = has_changed.then(Cargo::current).flatten();
-    if has_unknown || cargo.as_ref().is_some_and(|cargo| !cargo.contents().rows.is_empty()) {
-        return follow_removed(fields, cargo.as_deref());
+    let moved_rows = has_changed.then(MovedRows::current).flatten();
+    if has_unknown || moved_rows.as_ref().is_some_and(|moved_rows| !moved_rows.contents().rows.is_empty()) {
+        return follow_removed(fields, moved_rows.as_deref());
     }
     Ok(())
 }
 
-fn follow_removed(fields: Fields<'_>, cargo: Option<&Cargo>) -> Result<(), String> {
+fn follow_removed(fields: Fields<'_>, moved_rows: Option<&MovedRows>) -> Result<(), String> {
     let mut removed = Removed::default();
     each_table(fields, &mut |table| {
         note_overwritten(table);
         let departures = table.departures.take().into_iter().flat_map(|departures| departures.0);
         removed.own.extend(departures.map(|departure| (table.slot.clone(), departure)));
     })?;
-    cargo.inspect(|cargo| removed.add_carried(cargo));
+    moved_rows.inspect(|moved_rows| removed.add_carried(moved_rows));
     if !removed.carried.is_empty() || removed.own.iter().any(|(_, row)| row.has_unknown) {
         each_table(fields, &mut |table| removed.give_to(table))?;
     }
-    cargo.inspect(|cargo| removed.report_taken(cargo));
+    moved_rows.inspect(|moved_rows| removed.report_taken(moved_rows));
     each_table(fields, &mut |table| {
         for (slot, departure) in &removed.own {
             if Arc::ptr_eq(slot, &table.slot) && !departure.is_taken {
@@ -115,8 +115,8 @@ fn note_overwritten(table: &mut Rows) {
 }
 
 impl Removed {
-    fn add_carried(&mut self, cargo: &Cargo) {
-        let (contents, mut own) = (cargo.contents(), BTreeSet::new());
+    fn add_carried(&mut self, moved_rows: &MovedRows) {
+        let (contents, mut own) = (moved_rows.contents(), BTreeSet::new());
         for (_, departure) in &mut self.own {
             own.extend(departure.carried);
             departure.is_taken =
@@ -127,10 +127,10 @@ impl Removed {
         self.messages.clone_from(&contents.messages);
     }
 
-    fn report_taken(&self, cargo: &Cargo) {
+    fn report_taken(&self, moved_rows: &MovedRows) {
         let own = self.own.iter().filter(|(_, row)| row.is_taken).filter_map(|(_, row)| row.carried);
         for id in own.chain(self.carried.iter().filter(|(_, row)| row.is_taken).map(|(id, _)| *id)) {
-            cargo.contents().rows.entry(id).and_modify(|row| row.is_taken = true);
+            moved_rows.contents().rows.entry(id).and_modify(|row| row.is_taken = true);
         }
     }
 
@@ -145,11 +145,11 @@ impl Removed {
         let inserted =
             Vec::from_iter(inserted.filter_map(|(key, row)| Some((key.clone(), row.pair.known()?))));
         let old = Vec::from_iter(candidates.iter().map(|row| Old {
-            traits: traits(row.key.as_deref(), &row.known),
+            identity: identity(row.key.as_deref(), &row.known),
             stored: &row.stored,
             is_overwritten: matches!(row.source, Source::Own(at) if self.own[at].1.is_overwritten),
         }));
-        let new = Vec::from_iter(inserted.iter().map(|(key, known)| traits(Some(key), known)));
+        let new = Vec::from_iter(inserted.iter().map(|(key, known)| identity(Some(key), known)));
         for (from, to) in pair(&old, &new) {
             match to {
                 Some(to) => self.give(&candidates[from], table, &inserted[to]),
@@ -236,6 +236,6 @@ impl Removed {
     }
 }
 
-fn traits<'a>(key: Option<&'a [u8]>, known: &Known) -> Traits<'a> {
-    Traits { key, whole: known.whole, id: known.id, kind: known.kind }
+fn identity<'a>(key: Option<&'a [u8]>, known: &Known) -> RowIdentity<'a> {
+    RowIdentity { key, whole: known.whole, id: known.id, kind: known.kind }
 }

@@ -30,7 +30,7 @@ pub trait Owner: Send + Sync {
     /// Counts saved states.
     fn count_saves(&self, count: u64);
     /// A write may still arrive. The activation ends, and the next one opens its states (R3).
-    fn unsettle(&self);
+    fn mark_write_in_doubt(&self);
     /// A save has failed, so the activation ends.
     fn fail(&self, why: &ErrorKind);
     /// The store has another version than memory. The activation saves nothing more, and starts no further turn.

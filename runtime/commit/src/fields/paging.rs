@@ -5,14 +5,14 @@ use std::sync::Weak;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::fields::{cache::Cache, filter::Filters, owner::Owner, unstored::Unstored};
+use crate::fields::{cache::Cache, filter::Filters, owner::Owner, staged_rows::StagedRows};
 
 #[derive(Default)]
 pub(crate) struct Paging {
     /// `None` until the table is loaded.
     pub(crate) owner: Option<Weak<dyn Owner>>,
     pub(crate) cache: Mutex<Cache>,
-    pub(crate) unstored: Unstored,
+    pub(crate) staged_rows: StagedRows,
     pub(crate) filters: Option<Box<Filters>>,
 }
 
@@ -20,7 +20,7 @@ impl Paging {
     /// What counts as stored under this key, if that is known.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         let known = self.filters.as_ref().and_then(|filters| filters.get(key));
-        known.or_else(|| self.cache.lock().get(key)).or_else(|| self.unstored.pin().get(key))
+        known.or_else(|| self.cache.lock().get(key)).or_else(|| self.staged_rows.pin().get(key))
     }
 
     /// A row that a turn has touched counts as stored.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What can be compared of a row. Each number is a hash.
 #[derive(Clone, Copy)]
-pub(super) struct Traits<'a> {
+pub(super) struct RowIdentity<'a> {
     /// `None` for a row of another table.
     pub(super) key: Option<&'a [u8]>,
     /// All fields that this build knows.
@@ -18,7 +18,7 @@ pub(super) struct Traits<'a> {
 
 /// A row that has left its key.
 pub(super) struct Old<'a> {
-    pub(super) traits: Traits<'a>,
+    pub(super) identity: RowIdentity<'a>,
     pub(super) stored: &'a [u8],
     /// By `insert`, without a `remove` before.
     pub(super) is_overwritten: bool,
@@ -29,9 +29,9 @@ type Evidence<'a> = Option<(Option<&'a [u8]>, u64)>;
 
 /// Returns the indexes of each removed row and of the inserted one that it has become.
 /// That is `None` if the row may be among them, but another may be meant as well.
-pub(super) fn pair<'a>(removed: &[Old<'a>], inserted: &[Traits<'a>]) -> Vec<(usize, Option<usize>)> {
+pub(super) fn pair<'a>(removed: &[Old<'a>], inserted: &[RowIdentity<'a>]) -> Vec<(usize, Option<usize>)> {
     // Two players may exchange swords that look alike.
-    let foreign = removed.iter().map(|row| row.traits).filter(|row| row.key.is_none() && row.id.is_some());
+    let foreign = removed.iter().map(|row| row.identity).filter(|row| row.key.is_none() && row.id.is_some());
     let foreign = BTreeSet::from_iter(foreign.map(|row| row.whole));
     let (mut old, mut new) = (vec![true; removed.len()], vec![true; inserted.len()]);
     let mut pairs = Vec::new();
@@ -41,7 +41,7 @@ pub(super) fn pair<'a>(removed: &[Old<'a>], inserted: &[Traits<'a>]) -> Vec<(usi
             pairs.push((from, Some(to)));
         }
     }
-    let strongest_first: [&dyn Fn(Traits<'a>) -> Evidence<'a>; 4] = [
+    let strongest_first: [&dyn Fn(RowIdentity<'a>) -> Evidence<'a>; 4] = [
         &|row| row.id.filter(|_| !foreign.contains(&row.whole)).and(Some((Some(row.key?), row.whole))),
         &|row| row.id.and(Some((None, row.whole))),
         &|row| Some((Some(row.key?), row.id?)),
@@ -50,7 +50,7 @@ pub(super) fn pair<'a>(removed: &[Old<'a>], inserted: &[Traits<'a>]) -> Vec<(usi
     for evidence in strongest_first {
         let mut groups = BTreeMap::<_, (Vec<usize>, Vec<usize>)>::new();
         for at in (0..removed.len()).filter(|at| old[*at]) {
-            groups.entry(evidence(removed[at].traits)).or_default().0.push(at);
+            groups.entry(evidence(removed[at].identity)).or_default().0.push(at);
         }
         for at in (0..inserted.len()).filter(|at| new[*at]) {
             groups.entry(evidence(inserted[at])).or_default().1.push(at);
@@ -72,13 +72,13 @@ pub(super) fn pair<'a>(removed: &[Old<'a>], inserted: &[Traits<'a>]) -> Vec<(usi
 }
 
 /// The overwritten rows that are still the same, each with the inserted row of its key.
-fn updated(removed: &[Old<'_>], inserted: &[Traits<'_>]) -> Vec<(usize, usize)> {
+fn updated(removed: &[Old<'_>], inserted: &[RowIdentity<'_>]) -> Vec<(usize, usize)> {
     let by_key = BTreeMap::from_iter(inserted.iter().zip(0..).map(|(row, at)| (row.key, at)));
     let mut pairs: Vec<(usize, usize)> =
-        removed.iter().zip(0..).filter_map(|(row, at)| Some((at, *by_key.get(&row.traits.key)?))).collect();
-    let swapped = swapped(pairs.iter().map(|&(from, to)| (removed[from].traits.whole, inserted[to].whole)));
+        removed.iter().zip(0..).filter_map(|(row, at)| Some((at, *by_key.get(&row.identity.key)?))).collect();
+    let swapped = swapped(pairs.iter().map(|&(from, to)| (removed[from].identity.whole, inserted[to].whole)));
     pairs.retain(|&(from, to)| {
-        let (old, new) = (removed[from].traits, inserted[to]);
+        let (old, new) = (removed[from].identity, inserted[to]);
         let is_same = old.id == new.id && (old.id.is_some() || old.kind == new.kind);
         removed[from].is_overwritten && is_same && !swapped.contains(&(old.whole, new.whole))
     });

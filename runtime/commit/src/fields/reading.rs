@@ -24,7 +24,7 @@ use crate::fields::{
     retry::{is_outage, retry},
     rows::{CLEARED_ROWS, HELD_BYTES, Pair, Rows},
     slots::Slot,
-    unstored::Unstored,
+    staged_rows::StagedRows,
 };
 
 /// Reads of single rows that one call has under way.
@@ -44,7 +44,7 @@ pub(crate) struct Cursor {
     pub(crate) slot: Arc<Slot>,
     /// With all staged commits. No turn can stage another while a read borrows the table.
     version: Version,
-    unstored: Unstored,
+    staged_rows: StagedRows,
     range: RowRange,
     pub(crate) has_more: bool,
 }
@@ -54,20 +54,20 @@ impl Cursor {
         let (start, end) = span.for_store();
         let has_more = table.stored_len() > 0 && end.as_ref() != Some(&start);
         let range = RowRange { start, end, is_reverse, ..RowRange::all(&owner.grain(), table.slot.name) };
-        let unstored = table.paging.as_ref().map(|paging| paging.unstored.clone()).unwrap_or_default();
-        Self { owner, slot: table.slot.clone(), version: table.version, unstored, range, has_more }
+        let staged_rows = table.paging.as_ref().map(|paging| paging.staged_rows.clone()).unwrap_or_default();
+        Self { owner, slot: table.slot.clone(), version: table.version, staged_rows, range, has_more }
     }
 
     /// Up to `limit` further rows. None only at the end.
     pub(crate) async fn next(&mut self, limit: usize) -> Result<Vec<(Bytes, Bytes)>, String> {
         while self.has_more {
-            let pinned = self.unstored.pin();
+            let pinned = self.staged_rows.pin();
             self.range.limit =
                 limit.saturating_add(pinned.removed_count(&self.range)).min(limits::PAGE_ITEMS);
             let page = self.page(pinned.base().unwrap_or(self.version)).await?;
             sabotage!(Q11Reads, let pinned = {
                 drop(pinned);
-                self.unstored.pin()
+                self.staged_rows.pin()
             });
             let mut reached = page.items.last().filter(|_| page.has_more).map(|(key, _)| key.clone());
             let mut rows = pinned.lay_over(page, &self.range);
@@ -171,7 +171,7 @@ impl Rows {
             keys.retain(|key| !self.before.contains_key(key));
             keys.sort_unstable();
             keys.dedup();
-            self.touch_sorted(&keys).await.map_err(|why| self.spoil(why))
+            self.touch_sorted(&keys).await.map_err(|why| self.fail_turn(why))
         })
     }
 
@@ -181,10 +181,10 @@ impl Rows {
                 self.clear_unread();
                 return Ok(());
             }
-            let mut cursor = self.cursor(&Span::default(), false).map_err(|why| self.spoil(why))?;
+            let mut cursor = self.cursor(&Span::default(), false).map_err(|why| self.fail_turn(why))?;
             let (mut keys, mut with_unknown, mut bytes) = (Vec::new(), Vec::new(), 0);
             while cursor.has_more {
-                let page = cursor.next(CLEARED_ROWS).await.map_err(|why| self.spoil(why))?;
+                let page = cursor.next(CLEARED_ROWS).await.map_err(|why| self.fail_turn(why))?;
                 keys.extend(page.iter().map(|(key, _)| Bytes::copy_from_slice(key)));
                 // Code that has read no row with unknown fields cannot have put one elsewhere.
                 for (key, json) in page.into_iter().take_while(|_| self.slot.has_unknown()) {
@@ -260,7 +260,7 @@ impl Rows {
     }
 
     /// A change has failed. The turn's other changes must not be stored without it (G8).
-    fn spoil(&mut self, why: String) -> PlatformError {
+    fn fail_turn(&mut self, why: String) -> PlatformError {
         self.failure.get_or_insert_with(|| why.as_str().into());
         unavailable(why)
     }

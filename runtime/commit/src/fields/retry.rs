@@ -16,12 +16,12 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
     owner: &dyn Owner,
     until: BootTime,
     ask: impl Fn() -> F,
-    mut may_pass: impl FnMut(&StoreError) -> bool,
+    mut is_transient: impl FnMut(&StoreError) -> bool,
 ) -> Result<T, StoreError> {
     let mut backoff = BACKOFF;
     loop {
-        let error = match answered(ask()).await {
-            Err(error) if may_pass(&error) => error,
+        let error = match catch_store_panic(ask()).await {
+            Err(error) if is_transient(&error) => error,
             answer => return answer,
         };
         // Boxed, to keep the future of every save small.
@@ -39,7 +39,7 @@ pub(crate) fn is_outage(error: &StoreError) -> bool {
 
 /// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
 /// an activation that never ends.
-pub fn answered<T>(
+pub fn catch_store_panic<T>(
     call: impl Future<Output = Result<T, StoreError>> + Send,
 ) -> impl Future<Output = Result<T, StoreError>> + Send {
     let panicked = |panic: Box<dyn Any + Send>| {

@@ -17,13 +17,13 @@ use millet_json::{
 };
 
 use crate::fields::{
-    cargo::{Cargo, Carried, RowId, Unknown},
     departures::{Departure, Departures, type_hash, without_version},
     key::{self, RowKey},
+    moved_rows::{Carried, MovedRows, RowId, Unknown},
     paging::Paging,
     slots::Slot,
+    staged_rows::Layer,
     stored::{RowValue, panic_as_error},
-    unstored::Layer,
 };
 
 /// The rows of a table that is loaded whole. Its activation must end within a caller's deadline.
@@ -271,12 +271,12 @@ impl Rows {
 
     /// Gives a row to the running transaction, if another grain may see it and could recognise it.
     pub(crate) fn carry(&self, key: &[u8], row: &Row) -> Option<RowId> {
-        let cargo =
-            Cargo::current().filter(|_| !self.slot.is_secret() && !self.slot.name.starts_with("millet."))?;
+        let moved_rows = MovedRows::current()
+            .filter(|_| !self.slot.is_secret() && !self.slot.name.starts_with("millet."))?;
         let stored = without_version(&self.slot, &row.json)
-            .filter(|json| cargo.has_room(json.len()) && has_id(json))?;
+            .filter(|json| moved_rows.has_room(json.len()) && has_id(json))?;
         let (ty, unknown) = (type_hash(row.pair.type_name()), self.unknown_in(key, row));
-        Some(cargo.add(Carried { ty, stored, unknown, is_taken: false }))
+        Some(moved_rows.add(Carried { ty, stored, unknown, is_taken: false }))
     }
 
     fn unknown_in(&self, key: &[u8], row: &Row) -> Option<Box<Unknown>> {
@@ -377,7 +377,7 @@ impl Rows {
 
     /// Precedes [`mark_saved`](Self::mark_saved) if the store may lack these rows. Reads see them while the layer lives.
     pub(crate) fn mark_staged(&mut self, version: Version, rows: &[RowChange]) -> Option<Arc<Layer>> {
-        self.paging.as_mut()?.unstored.add(self.version, version, rows)
+        self.paging.as_mut()?.staged_rows.add(self.version, version, rows)
     }
 
     /// [`changes`](Self::changes) has found none.

@@ -19,7 +19,7 @@ use parking_lot::{Mutex, RwLock};
 use super::{drops::Drops, versions::Versions};
 
 /// The limit on field names that a slot remembers having logged.
-const TOLD: usize = 64;
+const LOGGED_NAMES: usize = 64;
 
 /// A named state of a grain type: which store it lives in. One per type and name, shared by all grains.
 pub struct Slot {
@@ -31,7 +31,7 @@ pub struct Slot {
     is_never_restored: AtomicBool,
     is_unchecked: AtomicBool,
     /// Unknown stored fields that were logged already: millions of grains have the same ones.
-    told: Mutex<BTreeSet<String>>,
+    logged: Mutex<BTreeSet<String>>,
     pub(crate) builds: Builds,
 }
 
@@ -49,14 +49,14 @@ pub(crate) struct Builds {
 impl Slot {
     /// A slot of this name.
     pub fn new(name: &'static str, store: Arc<dyn StateStore>) -> Arc<Self> {
-        let (is_secret, is_never_restored, is_unchecked, told) = Default::default();
+        let (is_secret, is_never_restored, is_unchecked, logged) = Default::default();
         Arc::new(Self {
             name,
             store,
             is_secret,
             is_never_restored,
             is_unchecked,
-            told,
+            logged,
             builds: Builds::default(),
         })
     }
@@ -136,13 +136,13 @@ impl Slot {
     pub(crate) fn note_if_inherited(&self, old: &[u8], new: &[u8], kept: &Kept) {
         let text = String::from_utf8_lossy;
         if !has_id(versioned::split(new).1) && !is_same(&text(old), &text(new)) {
-            self.drops().note_inherited(self.name, self.untold("inherited", &kept.names()));
+            self.drops().note_inherited(self.name, self.not_yet_logged("inherited", &kept.names()));
         }
     }
 
     /// Names of fields, for the log.
     pub(crate) fn listed(&self, fields: &BTreeSet<&str>) -> String {
-        self.quote(Vec::from_iter(fields.iter().copied().take(TOLD)).join(", "))
+        self.quote(Vec::from_iter(fields.iter().copied().take(LOGGED_NAMES)).join(", "))
     }
 
     /// A text that may quote a value or a key, unless they are secret.
@@ -152,16 +152,16 @@ impl Slot {
 
     /// Lists those `fields` that were not yet logged with the outcome `what`, and remembers them.
     #[inline]
-    pub(crate) fn untold(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
+    pub(crate) fn not_yet_logged(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
         // Every save of the type asks, so the usual answer takes no lock.
         if fields.is_empty() { None } else { self.remember(what, fields) }
     }
 
     fn remember(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
-        let mut told = self.told.lock();
+        let mut logged = self.logged.lock();
         let mut new = Vec::new();
         for field in fields {
-            if told.len() < TOLD && told.insert(format!("{what} {field}")) {
+            if logged.len() < LOGGED_NAMES && logged.insert(format!("{what} {field}")) {
                 new.push(*field);
             }
         }

@@ -166,11 +166,11 @@ impl Slot {
     fn note_kept(&self, kept: &Kept) {
         let state = self.name;
         self.builds.has_unknown.store(true, Ordering::Relaxed);
-        if let Some(fields) = self.untold("kept", &kept.names()) {
+        if let Some(fields) = self.not_yet_logged("kept", &kept.names()) {
             tracing::info!(state, fields, "stored fields that this build does not know are kept as they are");
         }
         if let Some((missing, unknown)) = kept.renamed()
-            && let Some(missing) = self.untold("missing", &[missing.as_str()].into())
+            && let Some(missing) = self.not_yet_logged("missing", &[missing.as_str()].into())
         {
             tracing::warn!(
                 state,
@@ -283,9 +283,9 @@ mod tests {
     fn fields_that_are_not_known_are_told_of_once() {
         let slot = slot();
         let fields = BTreeSet::from(["level", "title"]);
-        assert_eq!(slot.untold("kept", &fields), Some("level, title".into()));
-        assert_eq!(slot.untold("kept", &fields), None);
-        assert_eq!(slot.untold("dropped", &fields), Some("level, title".into()));
+        assert_eq!(slot.not_yet_logged("kept", &fields), Some("level, title".into()));
+        assert_eq!(slot.not_yet_logged("kept", &fields), None);
+        assert_eq!(slot.not_yet_logged("dropped", &fields), Some("level, title".into()));
     }
 
     #[test]

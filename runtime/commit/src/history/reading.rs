@@ -67,7 +67,7 @@ pub(crate) struct Source<'a> {
 
 impl Source<'_> {
     /// The store, once it has all that the activation counts as stored.
-    pub(super) async fn settled(&self) -> Result<&dyn StateStore, StoreError> {
+    pub(super) async fn up_to_date_store(&self) -> Result<&dyn StateStore, StoreError> {
         if let Some(stored) = self.owner.staged_commits() {
             stored.await.map_err(|error| StoreError::Invalid(error.to_string()))?;
         }
@@ -121,7 +121,7 @@ impl Source<'_> {
                 let unknown = Vec::from_iter(
                     named.iter().map(|(key, _)| key).filter(|key| known(key).is_none()).cloned(),
                 );
-                let store = if unknown.is_empty() { self.store } else { self.settled().await? };
+                let store = if unknown.is_empty() { self.store } else { self.up_to_date_store().await? };
                 let read =
                     read_rows(store, RowRange::all(&self.grain, state), &unknown, limits::COMMIT_BYTES)
                         .await?;
@@ -135,7 +135,7 @@ impl Source<'_> {
 
     /// `None` if no entry could hold them.
     async fn all_rows(&self, state: &str) -> Result<Option<RowValues>, StoreError> {
-        let (store, mut range) = (self.settled().await?, RowRange::all(&self.grain, state));
+        let (store, mut range) = (self.up_to_date_store().await?, RowRange::all(&self.grain, state));
         let (mut all, mut bytes) = (RowValues::new(), 0);
         while bytes <= limits::STATE_BYTES && all.len() <= limits::COMMIT_ROWS {
             let page = store.rows(range.clone()).await?.rows;

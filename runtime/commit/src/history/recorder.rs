@@ -71,7 +71,7 @@ pub(crate) struct Draft {
 impl Recorder {
     /// Fences earlier writers of the history, and reads it with these states.
     pub(crate) async fn open(source: &Source<'_>, slots: &[Arc<Slot>]) -> Result<Self, StoreError> {
-        let (store, grain) = (source.settled().await?, &source.grain);
+        let (store, grain) = (source.up_to_date_store().await?, &source.grain);
         let mut table = store.open(grain, SLOT, source.owner.token()).await?;
         if table.value == Some(TableHeader::Void.encode()) {
             // An erasure was interrupted (H6).
@@ -269,7 +269,9 @@ impl Draft {
         let mut range = RowRange::all(&source.grain, SLOT);
         range.skip_past(&Position::default().key());
         let (head, mut removals, mut oldest_ms) = (&mut self.head, Vec::new(), None);
-        for (key, json) in source.settled().await?.rows(range).await?.rows.items.into_iter().take(count) {
+        for (key, json) in
+            source.up_to_date_store().await?.rows(range).await?.rows.items.into_iter().take(count)
+        {
             let at_ms = Position::of(&key).map_or(head.since_ms, |position| position.at_ms);
             if head.bytes <= bytes && at_ms.saturating_add(head.keep_ms) > source.now_ms {
                 oldest_ms = Some(at_ms);

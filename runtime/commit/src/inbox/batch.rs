@@ -13,13 +13,13 @@ use tokio::time::timeout;
 use super::work::{Entry, Next, UNREADABLE, Work};
 use crate::{
     Active, Cause,
+    borrowed::BorrowedGrain,
     errors::reason,
-    loan::Loan,
     message::{FORGET, Message, Parked},
     once::OnRefusal,
     rules::{fault::Fault, plan::Step},
     save::undo::Undo,
-    state::Reader,
+    state::InboxProgress,
 };
 
 /// After so much time with messages, the grain's callers have a turn.
@@ -30,19 +30,20 @@ const SLOW: Duration = Duration::from_secs(1);
 const SLOW_AT_ONCE: usize = 64;
 
 impl Active {
-    /// Without a `reader`, nothing is left running.
-    pub(super) async fn work_off(
+    /// Without a `progress`, nothing is left running.
+    pub(super) async fn run_messages(
         &self,
         work: &Arc<Mutex<Work>>,
-        mut reader: Option<&mut Reader>,
+        mut progress: Option<&mut InboxProgress>,
     ) -> Result<(), ErrorKind> {
         loop {
             let Some(next) = work.lock().next(self) else { return Ok(()) };
             if next.is_transaction {
-                Box::pin(self.transact_message(work, next, reader.as_deref_mut())).await?;
+                Box::pin(self.transact_message(work, next, progress.as_deref_mut())).await?;
             } else {
                 let (work, needs) = (work.clone(), next.entry.needs(&next.step));
-                self.borrow(needs, |loan| Box::pin(async move { loan.batch(&work, next).await })).await??;
+                self.borrow(needs, |borrowed| Box::pin(async move { borrowed.batch(&work, next).await }))
+                    .await??;
             }
         }
     }
@@ -51,7 +52,7 @@ impl Active {
         &self,
         work: &Mutex<Work>,
         next: Next,
-        reader: Option<&mut Reader>,
+        progress: Option<&mut InboxProgress>,
     ) -> Result<(), ErrorKind> {
         if self.state().dormant.is_some() {
             // An activation that fails is not the message's failure.
@@ -61,22 +62,23 @@ impl Active {
         if let Ok(outcome) = timeout(SLOW, &mut outcome).await {
             return self.end_transaction(&mut work.lock(), &next, outcome);
         }
-        let reader = reader.filter(|reader| reader.slow.len() < SLOW_AT_ONCE);
-        let Some((reader, no_order)) = reader.zip(self.commits.slow_messages.clone().try_read_owned().ok())
+        let progress = progress.filter(|progress| progress.slow.len() < SLOW_AT_ONCE);
+        let Some((progress, no_order)) =
+            progress.zip(self.commits.slow_messages.clone().try_read_owned().ok())
         else {
             let outcome = outcome.await;
             return self.end_transaction(&mut work.lock(), &next, outcome);
         };
-        reader.slow.insert(next.entry.id, next.entry.message.from.clone());
+        progress.slow.insert(next.entry.id, next.entry.message.from.clone());
         work.lock().pass.stays(next.entry.id, &next.entry.message.from);
         let active = self.clone();
         let rest = async move {
-            let (outcome, mut reader, _no_order) =
+            let (outcome, mut progress, _no_order) =
                 (outcome.await, active.commits.inbox.lock().await, no_order);
             let mut work = Work::begin(&active, active.node().clock.wall_ms());
             // After an error the activation ends, and the next one reads the inbox.
             drop(active.end_transaction(&mut work, &next, outcome));
-            reader.slow.remove(&next.entry.id);
+            progress.slow.remove(&next.entry.id);
             work.pass.look_again(0);
             work.end(&active);
         };
@@ -107,7 +109,7 @@ impl Active {
     }
 }
 
-impl Loan<'_> {
+impl BorrowedGrain<'_> {
     /// Runs `first` and the messages that can share its commits, and waits for these.
     async fn batch(mut self, work: &Mutex<Work>, first: Next) -> Result<(), ErrorKind> {
         let (active, mut undo) = (self.active.clone(), self.begin().await?);

@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use super::work::Work;
 use crate::{
     Active,
-    loan::Needs,
+    borrowed::Needs,
     rules::deaths::{self, ACTIVATION, Count, Counts},
     save::changes::InboxChange,
-    state::Reader,
+    state::InboxProgress,
 };
 
 impl Active {
@@ -20,7 +20,7 @@ impl Active {
     pub(super) async fn run_counted(
         &self,
         work: &Arc<Mutex<Work>>,
-        reader: &mut Reader,
+        progress: &mut InboxProgress,
     ) -> Result<bool, ErrorKind> {
         let (counts, is_cut) = self.choose(&mut work.lock());
         if counts.iter().any(|count| count.deaths > 0) {
@@ -34,10 +34,10 @@ impl Active {
             }
         } else {
             self.store_tries(&counts).await?;
-            self.work_off(work, Some(reader)).await?;
+            self.run_messages(work, Some(progress)).await?;
         }
         let at_rest = |id| {
-            (id != ACTIVATION && !reader.slow.contains_key(&id)).then(|| work.lock().pass.count_at_rest(id))
+            (id != ACTIVATION && !progress.slow.contains_key(&id)).then(|| work.lock().pass.count_at_rest(id))
         };
         self.store_counts(|counts| counts.resting(at_rest)).await?;
         Ok(is_cut)
@@ -49,7 +49,7 @@ impl Active {
         }
         self.store_tries(&[count]).await?;
         if count.id != ACTIVATION {
-            return self.work_off(work, None).await;
+            return self.run_messages(work, None).await;
         }
         self.borrow(Needs::Grain, |_| Box::pin(async {})).await?;
         self.store_counts(|counts| counts.without(&[ACTIVATION])).await

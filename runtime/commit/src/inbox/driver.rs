@@ -6,7 +6,7 @@ use millet_core::ErrorKind;
 use parking_lot::Mutex;
 
 use super::{search::Search, work::Work};
-use crate::{Active, InboxUser, loan::Needs, node::waking::HORIZON, state::Driver};
+use crate::{Active, InboxUser, borrowed::Needs, node::waking::HORIZON, state::Driver};
 
 /// Before the wake that follows an interrupted pass.
 const PAUSE_MS: u64 = 200;
@@ -15,7 +15,7 @@ const LINGER: Duration = Duration::from_secs(15);
 
 impl Active {
     pub(crate) async fn wake(self) -> Result<(), ErrorKind> {
-        self.take_inbox_over().await?;
+        self.fence_inbox().await?;
         let earlier =
             std::mem::replace(&mut self.state().driver, Driver { is_running: true, is_woken: true });
         if !earlier.is_running {
@@ -25,12 +25,14 @@ impl Active {
     }
 
     /// After this, no earlier activation can take a message.
-    pub(super) async fn take_inbox_over(&self) -> Result<(), ErrorKind> {
+    pub(super) async fn fence_inbox(&self) -> Result<(), ErrorKind> {
         if self.state().inbox_version.is_some() {
             return if self.owner().has_ended() { Err(ErrorKind::Fenced) } else { Ok(()) };
         }
-        self.borrow(Needs::Lease, |loan| Box::pin(async move { loan.active.open_inbox().await.map(drop) }))
-            .await?
+        self.borrow(Needs::Lease, |borrowed| {
+            Box::pin(async move { borrowed.active.open_inbox().await.map(drop) })
+        })
+        .await?
     }
 
     async fn drive(self, _user: InboxUser) {
@@ -51,12 +53,12 @@ impl Active {
     }
 
     async fn pass(&self) -> Result<(), ErrorKind> {
-        let (reader, now_ms) = (&mut *self.commits.inbox.lock().await, self.node().clock.wall_ms());
+        let (progress, now_ms) = (&mut *self.commits.inbox.lock().await, self.node().clock.wall_ms());
         let mut work = Work::begin(self, now_ms);
-        reader.slow.iter().for_each(|(id, from)| work.pass.stays(*id, from));
-        let has_more = Search { active: self, work: &mut work, reader, now_ms }.run().await?;
+        progress.slow.iter().for_each(|(id, from)| work.pass.stays(*id, from));
+        let has_more = Search { active: self, work: &mut work, progress, now_ms }.run().await?;
         let work = Arc::new(Mutex::new(work));
-        let is_cut = self.run_counted(&work, reader).await;
+        let is_cut = self.run_counted(&work, progress).await;
         let (next_ms, has_tried) = {
             let work = work.lock();
             (work.end(self), work.has_tried)

@@ -38,7 +38,7 @@ impl Node {
 
 impl Active {
     pub(crate) async fn carry_out(self, Order { verb, first, last }: Order) -> Result<u64, ErrorKind> {
-        self.take_inbox_over().await?;
+        self.fence_inbox().await?;
         let _none_runs = self.commits.slow_messages.write().await;
         let _reading = self.commits.inbox.lock().await;
         let (grain, first) =

@@ -10,7 +10,7 @@ use crate::{
     Active,
     node::reading::following,
     rules::plan::{Step, merge},
-    state::Reader,
+    state::InboxProgress,
 };
 
 /// What a read asks for first. An inbox may have many messages for tomorrow.
@@ -26,15 +26,16 @@ type Found = (Vec<Entry>, Option<MessageId>);
 pub(super) struct Search<'a> {
     pub(super) active: &'a Active,
     pub(super) work: &'a mut Work,
-    pub(super) reader: &'a mut Reader,
+    pub(super) progress: &'a mut InboxProgress,
     pub(super) now_ms: u64,
 }
 
 impl Search<'_> {
     /// Gives the work its messages. Returns whether more may be due.
     pub(super) async fn run(mut self) -> Result<bool, ErrorKind> {
-        let (mut due, rest) = self.read(MessageId::default(), self.now_ms, 2 * self.reader.due_count).await?;
-        self.reader.due_count = due.len();
+        let (mut due, rest) =
+            self.read(MessageId::default(), self.now_ms, 2 * self.progress.due_count).await?;
+        self.progress.due_count = due.len();
         let timed = due.split_off(due.partition_point(|entry| entry.id.due_ms == 0));
         let (immediate, timed) = match rest {
             None => ((due, false), (timed, false)),
@@ -63,7 +64,7 @@ impl Search<'_> {
         let (active, first, may_go_far) = (
             self.active,
             MessageId { due_ms: *times.start(), number: 0 },
-            self.reader.rests_until_ms <= self.now_ms,
+            self.progress.rests_until_ms <= self.now_ms,
         );
         let (mut start, mut count) = (first, 0);
         while page.iter().filter(|entry| probe.step(active, entry) != Step::Skip).count() == 0 {
@@ -72,9 +73,9 @@ impl Search<'_> {
             count += usize::from(first.due_ms > 0);
             if count >= TIMED_PAGES && may_go_far {
                 let took_ms = active.node().clock.wall_ms().saturating_sub(self.now_ms);
-                self.reader.rests_until_ms = self.now_ms + took_ms * REST_FACTOR;
+                self.progress.rests_until_ms = self.now_ms + took_ms * REST_FACTOR;
             } else if count >= TIMED_PAGES {
-                self.work.pass.look_again(self.reader.rests_until_ms);
+                self.work.pass.look_again(self.progress.rests_until_ms);
                 rest = None;
             }
             let Some(next) = rest else { return Ok((Vec::new(), false)) };

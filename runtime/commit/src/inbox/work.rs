@@ -11,7 +11,7 @@ use millet_core::{
 
 use crate::{
     Active, Counter,
-    loan::Needs,
+    borrowed::Needs,
     message::{FORGET, Message},
     rules::{
         deaths::{ACTIVATION, PARKED_AT},

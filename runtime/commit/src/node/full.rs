@@ -13,9 +13,9 @@ use millet_core::{
 use super::Node;
 
 /// Between two looks at a full inbox.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After so many, a commit tries again: messages other than the first may have left.
-const LOOKS: usize = 60;
+const MAX_POLLS: usize = 60;
 /// The inboxes that a node remembers.
 const INBOXES: usize = 256;
 /// So long after its last refusal for lack of room, the store itself counts as full.
@@ -32,7 +32,7 @@ impl Node {
         }
         let kind = if budget == Budget::Timed { " for timed messages" } else { "" };
         let what = format!("the inbox of {receiver} has no room{kind}");
-        Err(ErrorKind::Overloaded { retry_after: LOOK_EVERY, what })
+        Err(ErrorKind::Overloaded { retry_after: POLL_INTERVAL, what })
     }
 
     /// Notes the inbox or store that a commit was refused for, if that was the reason.
@@ -52,16 +52,16 @@ impl Node {
             drop(full);
             self.spawner.spawn(
                 "full-inbox",
-                Box::pin(forget_when_it_moves(Arc::downgrade(self), grain.clone(), budget)),
+                Box::pin(forget_when_draining(Arc::downgrade(self), grain.clone(), budget)),
             );
         }
     }
 }
 
-async fn forget_when_it_moves(node: Weak<Node>, grain: GrainId, budget: Budget) {
+async fn forget_when_draining(node: Weak<Node>, grain: GrainId, budget: Budget) {
     let first = first_message(&node, &grain).await;
-    for _ in 0..LOOKS {
-        tokio::time::sleep(LOOK_EVERY).await;
+    for _ in 0..MAX_POLLS {
+        tokio::time::sleep(POLL_INTERVAL).await;
         if first.is_none() || first_message(&node, &grain).await != first {
             break;
         }

@@ -6,7 +6,7 @@ use millet_core::{
 };
 
 use super::Node;
-use crate::fields::retry::answered;
+use crate::fields::retry::catch_store_panic;
 
 /// No parked message has a lower id, and no other message a higher one.
 pub const FIRST_PARKED: MessageId = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
@@ -20,7 +20,7 @@ impl Node {
     ) -> Result<Page<Incoming>, ErrorKind> {
         let unavailable = |what| ErrorKind::Unavailable { what };
         let store = self.store().map_err(unavailable)?;
-        let page = answered(async { store.inbox(grain, from, limit).await }).await;
+        let page = catch_store_panic(async { store.inbox(grain, from, limit).await }).await;
         page.map_err(|error| unavailable(format!("the inbox cannot be read: {error}")))
     }
 }

@@ -14,8 +14,8 @@ use millet_core::{
 use super::table::SLOT;
 use crate::{
     Node, Retry,
+    borrowed::BorrowedGrain,
     history::recorder::trim_time_of,
-    loan::Loan,
     message::{FORGET, Message},
     node::reading::{FIRST_PARKED, following},
     rules::is_change,
@@ -37,7 +37,7 @@ const INBOX_PAGES: usize = 32;
 /// The row whose time is that of the next round. During a round, its digest is the earliest expiry that has stayed.
 const ROUND: RequestKey = (0, String::new());
 
-impl Loan<'_> {
+impl BorrowedGrain<'_> {
     /// Makes sure that a round comes for an answer that expires then.
     pub(super) async fn forget_after(&mut self, until_ms: u64) -> Result<(), PlatformError> {
         // A round that is long overdue has lost its message, to an import or an operator.
@@ -116,14 +116,17 @@ pub(crate) fn without_answers(parts: &[Part]) -> (Vec<Part>, usize) {
 }
 
 /// A message, by its receiver and its request id.
-type Work = (GrainId, u128);
+type MessageRef = (GrainId, u128);
 
-fn message_of(record: &Record) -> Option<Work> {
+fn message_of(record: &Record) -> Option<MessageRef> {
     let retry = Retry::parse(record.work.as_ref()?)?;
     Some((retry.inbox?, retry.work?.0))
 }
 
-async fn still_stored(node: &Node, mut messages: BTreeSet<Work>) -> Result<BTreeSet<Work>, ErrorKind> {
+async fn still_stored(
+    node: &Node,
+    mut messages: BTreeSet<MessageRef>,
+) -> Result<BTreeSet<MessageRef>, ErrorKind> {
     let mut inboxes = Vec::from_iter(messages.iter().map(|(inbox, _)| inbox.clone()));
     inboxes.dedup();
     for inboxes in inboxes.chunks(READS) {

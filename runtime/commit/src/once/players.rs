@@ -6,8 +6,8 @@ use millet_core::{Envelope, ErrorKind, PlatformError};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use crate::{
+    borrowed::BorrowedGrain,
     history::causes::USER,
-    loan::Loan,
     rules::allowance::Used,
     state::{Record, RequestKey},
 };
@@ -36,7 +36,7 @@ impl Player {
     }
 }
 
-impl Loan<'_> {
+impl BorrowedGrain<'_> {
     /// Refuses a new request of a player who is at the bound.
     pub(super) async fn admit(&mut self, player: Player) -> Result<(), PlatformError> {
         let (limit, now_ms) = (self.active.resident.settings().player_answer_bytes, self.now_ms());

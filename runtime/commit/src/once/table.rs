@@ -6,13 +6,13 @@ use millet_core::{ErrorKind, limits};
 
 use crate::{
     Active, Cause,
+    borrowed::BorrowedGrain,
     fields::{
         Owner,
         field::{StateOrTable as _, Visitor},
         loading,
         slots::Slot,
     },
-    loan::Loan,
     rules::millis,
     state::{RequestKey, Requests},
 };
@@ -23,7 +23,7 @@ const CACHE_BYTES: usize = 4096;
 /// Millet's own rows are below this key. Every new request reads some of them.
 const FIRST_ANSWER: RequestKey = (1, String::new());
 
-impl Loan<'_> {
+impl BorrowedGrain<'_> {
     /// The table. Its first use opens it, also for a sharded grain, which fences every earlier writer.
     pub(super) async fn requests(&mut self) -> Result<&mut Requests, ErrorKind> {
         let table = match self.requests.take() {

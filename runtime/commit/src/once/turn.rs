@@ -9,13 +9,13 @@ use tokio::sync::oneshot;
 use super::players::Player;
 use crate::{
     Active, Cause, Counter, Finished, Retry,
+    borrowed::{BorrowedGrain, Needs},
     errors::{fail, reason, unanswered},
     fields::stored::panic_as_error,
-    loan::{Loan, Needs},
     rules::{fault::Fault, ids},
     save::{
         self,
-        encode::{Due, Staged},
+        encode::{Due, Encoded},
         store::TURN,
         undo::Undo,
     },
@@ -52,7 +52,7 @@ struct Request {
 impl Active {
     /// Runs a `#[once]` method outside of any transaction.
     pub(crate) fn call_once(&self, call: Envelope) -> BoxFuture<'static, Outcome> {
-        let answer = self.borrow(Needs::Grain, |loan| Box::pin(loan.call_once(call)));
+        let answer = self.borrow(Needs::Grain, |borrowed| Box::pin(borrowed.call_once(call)));
         Box::pin(async { answer.await.map_err(PlatformError::new)?.await })
     }
 
@@ -76,7 +76,7 @@ impl Active {
     }
 }
 
-impl Loan<'_> {
+impl BorrowedGrain<'_> {
     /// Returns the answer, for which a hot grain does not wait.
     async fn call_once(mut self, call: Envelope) -> BoxFuture<'static, Outcome> {
         let settings = self.active.resident.settings();
@@ -256,7 +256,7 @@ impl Loan<'_> {
     fn has_changed(&mut self, undo: &Undo) -> bool {
         let staged = save::encode::encode(&mut self.fields(), Due::Since(undo), None);
         !self.active.state().sent.0.is_empty()
-            || staged.map_or(true, |staged| staged.iter().any(Staged::is_change))
+            || staged.map_or(true, |staged| staged.iter().any(Encoded::is_change))
     }
 }
 

@@ -118,7 +118,7 @@ impl Active {
                 Some(recorder) => &*recorder,
                 closed => {
                     let slots = self.resident.slots();
-                    closed.insert(Box::pin(self.patiently(|| Recorder::open(&source, &slots))).await?)
+                    closed.insert(Box::pin(self.with_retries(|| Recorder::open(&source, &slots))).await?)
                 }
             };
             let entry = || Entry {
@@ -128,7 +128,7 @@ impl Active {
                 ..Entry::default()
             };
             let draft =
-                self.patiently(|| recorder.draft(&source, terms, (parts, &old_rows), entry())).await?;
+                self.with_retries(|| recorder.draft(&source, terms, (parts, &old_rows), entry())).await?;
             let Some(mut draft) = draft else { return Ok(()) };
             if draft.is_gap {
                 tracing::warn!(grain = %source.grain, "a change is too large for the grain's history, which gets a gap");
@@ -147,8 +147,8 @@ impl Active {
             (self.source().map_err(unrecorded)?, self.resident.history().map(|terms| terms.keep));
         // The next change opens it again.
         *self.journal().recorder.lock().await = None;
-        let recorder = self.patiently(|| Recorder::open(&source, &[])).await?;
-        let mut draft = self.patiently(|| recorder.trim(&source, keep, due_ms)).await?;
+        let recorder = self.with_retries(|| Recorder::open(&source, &[])).await?;
+        let mut draft = self.with_retries(|| recorder.trim(&source, keep, due_ms)).await?;
         let parts: Vec<Part> = draft.iter_mut().map(|draft| recorder.part(&source, draft)).collect();
         self.stage(&mut |_| {}, Changes { needs_commit: !parts.is_empty(), parts, recorded: None });
         Ok(())
@@ -164,7 +164,7 @@ impl Active {
     }
 
     /// Retries through an outage of the store.
-    async fn patiently<T, F>(&self, ask: impl Fn() -> F) -> Result<T, ErrorKind>
+    async fn with_retries<T, F>(&self, ask: impl Fn() -> F) -> Result<T, ErrorKind>
     where
         F: Future<Output = Result<T, StoreError>> + Send,
     {

@@ -131,7 +131,7 @@ impl<C> Lock<C> {
         if self.may_share(&waiter) {
             self.waiting.push(waiter);
             self.grant(attempt, access);
-            return Asked::Holds(self.judge());
+            return Asked::Holds(self.apply_wait_die());
         }
         self.queue(waiter).map_or(Asked::Queued, Asked::Dies)
     }
@@ -175,7 +175,7 @@ impl<C> Lock<C> {
     pub fn note_call(&mut self, attempt: Attempt) -> Vec<C> {
         sabotage!(Q10Calls, return Vec::new());
         (self.calling, self.has_grace) = (Some(attempt), false);
-        self.judge()
+        self.apply_wait_die()
     }
 
     /// Lets attempts wait for older ones, until the grain is free or calls another. A ring may form then, so those who
@@ -194,7 +194,7 @@ impl<C> Lock<C> {
             |attempt| self.holders.iter().any(|holder| holder.attempt == attempt && !holder.has_run);
         let next = self.waiting.extract_if(.., |waiter| waiter.holds_others && is_next(waiter.attempt));
         let mut dead = Vec::from_iter(next.map(|waiter| waiter.call));
-        dead.extend(self.judge());
+        dead.extend(self.apply_wait_die());
         dead
     }
 
@@ -226,7 +226,7 @@ impl<C> Lock<C> {
         }
         sabotage!(T8Again, return dead);
         if self.holders.len() > staying_count {
-            dead.extend(self.judge());
+            dead.extend(self.apply_wait_die());
         }
         dead
     }
@@ -279,7 +279,7 @@ impl<C> Lock<C> {
         None
     }
 
-    fn judge(&mut self) -> Vec<C> {
+    fn apply_wait_die(&mut self) -> Vec<C> {
         let dead = self
             .waiting
             .extract_if(.., |waiter| !waiter.may_wait(&self.holders, self.calling, self.has_grace));

@@ -69,7 +69,7 @@ impl Abort {
     /// What a failed call means.
     pub fn of(error: &PlatformError) -> Self {
         let (kind, grain) = error.clone().into_parts();
-        let may_pass = match kind {
+        let is_transient = match kind {
             ErrorKind::ActivateFailed { .. } | ErrorKind::Quarantined { .. } => false,
             ErrorKind::DeadlineExceeded { .. } => true,
             _ => kind.is_retryable() || kind.ran() == Ran::Unknown,
@@ -77,7 +77,7 @@ impl Abort {
         let fault = Fault::of(&kind);
         let why = grain.map(|grain| format!("{grain}: ")).unwrap_or_default() + &reason(kind);
         let why = if fault == Fault::Own { why } else { fault.named_in(why) };
-        if may_pass { Self::Retryable(why) } else { Self::Final(why) }
+        if is_transient { Self::Retryable(why) } else { Self::Final(why) }
     }
 
     /// What the caller hears.

@@ -32,7 +32,7 @@ const SLOW_MS: u64 = 1000;
 /// same failover nor meet again, also if they run on different nodes.
 const SPREAD_MS: Range<u64> = 5_000..25_000;
 /// So long a message waits for a build that can run it.
-const BUILD_PATIENCE_MS: u64 = 60 * 60 * 1000;
+const BUILD_TIMEOUT_MS: u64 = 60 * 60 * 1000;
 /// Between two looks at such a message.
 const BUILD_PAUSE_MS: u64 = 10_000;
 /// Of an error's text.
@@ -165,7 +165,7 @@ impl Pass {
                 Step::Skip
             }
             None => Step::Run,
-            Some(failure) if failure.is_deadly() => Step::Park(format!(
+            Some(failure) if failure.is_poison() => Step::Park(format!(
                 "it was under way in {} or more deaths of nodes; its turn, or a call that it makes, may end the process",
                 deaths::PARKED_AT
             )),
@@ -233,7 +233,7 @@ impl Pass {
     pub fn waits_for_build(&mut self, id: MessageId, from: &GrainId) -> bool {
         let failure = self.failures.messages.entry(id).or_default();
         let waits = self.now_ms.saturating_sub(*failure.unknown_since_ms.get_or_insert(self.now_ms))
-            < BUILD_PATIENCE_MS;
+            < BUILD_TIMEOUT_MS;
         if waits {
             failure.next_ms = self.now_ms + BUILD_PAUSE_MS;
             self.wait(id, from, self.now_ms + BUILD_PAUSE_MS);
@@ -266,7 +266,7 @@ impl Pass {
 
 impl Failure {
     /// The last lost call counts without waiting for its death to be known, which would take another try.
-    fn is_deadly(&self) -> bool {
+    fn is_poison(&self) -> bool {
         self.deaths + u32::from(self.lost_at.is_some()) >= deaths::PARKED_AT
     }
 
@@ -280,7 +280,7 @@ impl Failure {
         self.unclear_count = self.unclear_count.saturating_add(1);
         let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
         self.deaths += u32::from(earlier < *after);
-        if earlier < *after && !self.is_deadly() { spread_ms(*jitter) } else { 0 }
+        if earlier < *after && !self.is_poison() { spread_ms(*jitter) } else { 0 }
     }
 
     /// Returns the pause.

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     direct,
-    encode::{self, Due, Staged},
+    encode::{self, Due, Encoded},
     store::{self, Request},
 };
 use crate::{
@@ -63,18 +63,18 @@ impl Active {
     ) -> Result<Changes, ErrorKind> {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
         let (store, grain) = (self.node().store().map_err(unfit)?, owner.grain());
-        let mut staged = encode::encode(fields, due, Some(store)).map_err(unfit)?;
-        staged.retain(|one| one.is_change() || Arc::ptr_eq(&one.slot.store, store));
-        for one in &mut staged {
+        let mut encoded = encode::encode(fields, due, Some(store)).map_err(unfit)?;
+        encoded.retain(|one| one.is_change() || Arc::ptr_eq(&one.slot.store, store));
+        for one in &mut encoded {
             check_store(&one.slot, store).map_err(unfit)?;
             if one.may_be_the_same() {
                 self.compare_in_memory(fields, one);
             }
         }
-        if let Some(prepared) = encode::prepare(owner, fields, &mut staged) {
+        if let Some(prepared) = encode::prepare(owner, fields, &mut encoded) {
             prepared.await?;
         }
-        let mut parts: Vec<_> = staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect();
+        let mut parts: Vec<_> = encoded.iter_mut().map(|one| one.take_part(owner, &grain)).collect();
         // Messages need a part whose version rises. Those that are taken need the one that every reader of the inbox opens.
         if !taken.is_empty() || counts.is_some() || (!sent.is_empty() && !parts.iter().any(is_change)) {
             let write = owner.write(&grain, INBOX_SLOT, Box::pin(self.open_inbox()).await?);
@@ -88,7 +88,7 @@ impl Active {
             let part = parts.remove(carrier).with_sent(sent);
             parts.insert(carrier, part);
         }
-        let needs_commit = carrier.is_some() || staged.iter().any(|one| one.seems_stored);
+        let needs_commit = carrier.is_some() || encoded.iter().any(|one| one.seems_stored);
         direct::check(&parts).map_err(unfit)?;
         let mut changes = Changes { parts, needs_commit, recorded: None };
         if let Some(recorded) = self.record(fields, &mut changes, transaction) {
@@ -98,7 +98,7 @@ impl Active {
     }
 
     /// Decides whether a state is unchanged without a read, which a hot grain would have to wait for.
-    fn compare_in_memory(&self, fields: Fields<'_>, one: &mut Staged) {
+    fn compare_in_memory(&self, fields: Fields<'_>, one: &mut Encoded) {
         let Change::Save(json) = &one.change else { return };
         let value = (one.version, xxh3_128(json));
         // A value that the store does not confirm next is written, which replaces this entry.
@@ -173,7 +173,7 @@ impl Active {
     /// Sends a commit under this activation's lease, and wakes its receivers (T11). Every error but `Unknown` is certain.
     pub(crate) async fn store(&self, commit: &Commit, until: BootTime) -> Result<(), StoreError> {
         let (node, store) = (self.node(), self.node().store().map_err(StoreError::Invalid)?);
-        let result = store::store(self.owner(), &**store, Request::Commit(commit), until).await.map(drop);
+        let result = store::submit(self.owner(), &**store, Request::Commit(commit), until).await.map(drop);
         let sent =
             || commit.parts().iter().flat_map(Part::sent).filter(|sent| sent.due_ms != MessageId::NEVER_MS);
         if result.is_ok() {

@@ -11,8 +11,8 @@ use millet_core::{
 };
 
 use super::{
-    encode::{self, Due, Staged},
-    store::{InDoubt, Request, TURN, failed, failure, store, write},
+    encode::{self, Due, Encoded},
+    store::{InDoubt, Request, TURN, error_for_caller, fail_activation, submit, write},
 };
 use crate::fields::{
     Owner,
@@ -35,25 +35,25 @@ pub async fn save(
     until: BootTime,
 ) -> Result<bool, ErrorKind> {
     let unfit = |why| ErrorKind::Unknown { why: format!("{TURN} was not saved: {why}") };
-    let mut staged = encode::encode(fields, due, None).map_err(|why| failed(owner, unfit(why)))?;
-    staged.iter().try_for_each(check_size).map_err(|kind| failed(owner, kind))?;
-    if let Some(prepared) = encode::prepare(owner, fields, &mut staged) {
+    let mut encoded = encode::encode(fields, due, None).map_err(|why| fail_activation(owner, unfit(why)))?;
+    encoded.iter().try_for_each(check_size).map_err(|kind| fail_activation(owner, kind))?;
+    if let Some(prepared) = encode::prepare(owner, fields, &mut encoded) {
         prepared.await?;
     }
-    let saved = match &mut staged[..] {
+    let saved = match &mut encoded[..] {
         [] => Ok(()),
         [one] if one.is_change() && !one.is_table => save_alone(owner, one, until).await,
-        _ => save_several(owner, &mut staged, until).await,
+        _ => save_several(owner, &mut encoded, until).await,
     };
-    saved.map_err(|kind| failed(owner, kind))?;
-    for one in staged.iter().filter(|one| one.is_change()) {
+    saved.map_err(|kind| fail_activation(owner, kind))?;
+    for one in encoded.iter().filter(|one| one.is_change()) {
         with_field(fields, &one.slot, |field| field.saved(one.version, one.digest));
     }
-    Ok(staged.iter().any(|one| one.is_table))
+    Ok(encoded.iter().any(|one| one.is_table))
 }
 
 #[inline]
-fn check_size(one: &Staged) -> Result<(), ErrorKind> {
+fn check_size(one: &Encoded) -> Result<(), ErrorKind> {
     match &one.change {
         Change::Save(value) if value.len() > limits::STATE_BYTES => {
             let what = format!("state {:?} of {} bytes", one.slot.name, value.len());
@@ -66,7 +66,7 @@ fn check_size(one: &Staged) -> Result<(), ErrorKind> {
 /// Not an `async fn`, whose state would be part of every save's future.
 fn save_alone(
     owner: &dyn Owner,
-    one: &mut Staged,
+    one: &mut Encoded,
     until: BootTime,
 ) -> impl Future<Output = Result<(), ErrorKind>> {
     let value = if let Change::Save(value) = &one.change { Some(value) } else { None };
@@ -80,18 +80,18 @@ fn save_alone(
 /// Boxed, to keep the future of every other turn small.
 fn save_several<'a>(
     owner: &'a dyn Owner,
-    staged: &'a mut Vec<Staged>,
+    encoded: &'a mut Vec<Encoded>,
     until: BootTime,
 ) -> BoxFuture<'a, Result<(), ErrorKind>> {
     Box::pin(async move {
-        for one in std::mem::take(staged) {
+        for one in std::mem::take(encoded) {
             if one.is_change() || (one.seems_stored && !one.is_stored(&owner.grain()).await) {
-                staged.push(one);
+                encoded.push(one);
             }
         }
         let together = usize::MAX;
         sabotage!(G8, let together = 1);
-        for group in staged.chunks_mut(together) {
+        for group in encoded.chunks_mut(together) {
             match group {
                 [one] if !one.is_table => save_alone(owner, one, until).await?,
                 several => save_together(owner, several, until).await?,
@@ -103,46 +103,46 @@ fn save_several<'a>(
 
 /// Saves in one commit. Where that cannot be, plain states are saved one by one, which is logged once. That serves stores
 /// and members that have only `save`. Tables never are.
-async fn save_together(owner: &dyn Owner, staged: &mut [Staged], until: BootTime) -> Result<(), ErrorKind> {
-    let (can_split, in_doubt) = (!staged.iter().any(|one| one.is_table), InDoubt::new(owner));
-    let stored = match assemble(owner, staged) {
+async fn save_together(owner: &dyn Owner, encoded: &mut [Encoded], until: BootTime) -> Result<(), ErrorKind> {
+    let (can_split, in_doubt) = (!encoded.iter().any(|one| one.is_table), InDoubt::new(owner));
+    let stored = match assemble(owner, encoded) {
         Ok(commit) => {
             let request =
                 if can_split { Request::CommitIfSupported(&commit) } else { Request::Commit(&commit) };
-            store(owner, &*staged[0].slot.store, request, until).await
+            submit(owner, &*encoded[0].slot.store, request, until).await
         }
         Err(why) if can_split => Err(StoreError::Unsupported(why)),
         Err(why) => Err(StoreError::Invalid(why)),
     };
     let Err(StoreError::Unsupported(why)) = stored else {
-        in_doubt.end(stored).map_err(|error| failure(TURN, &error))?;
-        owner.count_saves(staged.iter().filter(|one| one.is_change()).count() as u64);
-        staged.iter_mut().for_each(|one| one.version = one.version.next());
+        in_doubt.end(stored).map_err(|error| error_for_caller(TURN, &error))?;
+        owner.count_saves(encoded.iter().filter(|one| one.is_change()).count() as u64);
+        encoded.iter_mut().for_each(|one| one.version = one.version.next());
         return Ok(());
     };
-    let names = staged.iter().map(|one| one.slot.name).collect();
-    if let Some(states) = staged[0].slot.untold(&why.replace(char::is_numeric, ""), &names) {
+    let names = encoded.iter().map(|one| one.slot.name).collect();
+    if let Some(states) = encoded[0].slot.not_yet_logged(&why.replace(char::is_numeric, ""), &names) {
         tracing::warn!(
             target: LOG_TARGET,
             grain = %owner.grain(), states, why, "a turn's states are saved one by one, not atomically"
         );
     }
     // A try of the commit may still arrive, until a version has risen.
-    for one in staged {
+    for one in encoded {
         save_alone(owner, one, until).await?;
     }
-    in_doubt.settle();
+    in_doubt.disarm();
     Ok(())
 }
 
 /// The commit, or why these fields cannot have one. It takes their rows.
-fn assemble(owner: &dyn Owner, staged: &mut [Staged]) -> Result<Commit, String> {
-    let (grain, first) = (owner.grain(), &staged[0].slot);
-    if let Some(other) = staged.iter().find(|one| !Arc::ptr_eq(&one.slot.store, &first.store)) {
+fn assemble(owner: &dyn Owner, encoded: &mut [Encoded]) -> Result<Commit, String> {
+    let (grain, first) = (owner.grain(), &encoded[0].slot);
+    if let Some(other) = encoded.iter().find(|one| !Arc::ptr_eq(&one.slot.store, &first.store)) {
         let (first, other) = (first.name, other.slot.name);
         return Err(format!("{first:?} and {other:?} are in different stores; declare them in one"));
     }
-    Commit::new(staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect()).map_err(why_unfit)
+    Commit::new(encoded.iter_mut().map(|one| one.take_part(owner, &grain)).collect()).map_err(why_unfit)
 }
 
 /// Says why these parts fit into no commit.

@@ -8,12 +8,12 @@ use millet_core::{
     store::{Change, Part, RowChange, StateStore, TableHeader, Version},
 };
 
-use super::{purge::purge_all, store::failed, undo::Undo};
+use super::{purge::purge_all, store::fail_activation, undo::Undo};
 use crate::fields::{
     Owner,
     field::{Digest, Field, Fields, Mode, try_each, with_field},
     loading, moves,
-    retry::answered,
+    retry::catch_store_panic,
     slots::Slot,
 };
 
@@ -31,7 +31,7 @@ pub enum Due<'a> {
 }
 
 /// One field's share of a commit.
-pub(crate) struct Staged {
+pub(crate) struct Encoded {
     pub(crate) slot: Arc<Slot>,
     /// The stored version that the change builds on.
     pub(crate) version: Version,
@@ -54,18 +54,18 @@ pub(crate) fn encode(
     fields: Fields<'_>,
     due: Due<'_>,
     checked: Option<&Arc<dyn StateStore>>,
-) -> Result<Vec<Staged>, String> {
+) -> Result<Vec<Encoded>, String> {
     moves::follow(fields)?;
-    let mut staged = Vec::with_capacity(4);
+    let mut encoded = Vec::with_capacity(4);
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {
-            staged.push(Staged::change_of(field, due)?);
+            encoded.push(Encoded::change_of(field, due)?);
         } else if checked.is_some_and(|store| field.slot().is_checked_in(store)) {
-            staged.push(Staged::check_of(field));
+            encoded.push(Encoded::check_of(field));
         }
         Ok(())
     })?;
-    Ok(staged)
+    Ok(encoded)
 }
 
 /// Does what the store needs before it can take these changes, and turns those that it has already into checks. Mostly
@@ -77,12 +77,12 @@ pub(crate) fn encode(
 pub(crate) fn prepare<'a>(
     owner: &'a dyn Owner,
     fields: Fields<'a>,
-    staged: &'a mut [Staged],
+    encoded: &'a mut [Encoded],
 ) -> Option<BoxFuture<'a, Result<(), ErrorKind>>> {
-    staged.iter().find(|one| one.may_be_swept || one.refills_void || one.may_be_the_same())?;
+    encoded.iter().find(|one| one.may_be_swept || one.refills_void || one.may_be_the_same())?;
     Some(Box::pin(async move {
-        for one in staged {
-            one.prepare(owner, fields).await.map_err(|kind| failed(owner, kind))?;
+        for one in encoded {
+            one.prepare(owner, fields).await.map_err(|kind| fail_activation(owner, kind))?;
         }
         Ok(())
     }))
@@ -98,7 +98,7 @@ impl Due<'_> {
     }
 }
 
-impl Staged {
+impl Encoded {
     pub(crate) fn is_change(&self) -> bool {
         self.change != Change::Check
     }
@@ -122,11 +122,13 @@ impl Staged {
 
     /// Whether the store has this version, and this value if it is a change.
     pub(crate) async fn is_stored(&self, grain: &GrainId) -> bool {
-        answered(async { self.slot.store.look(grain, self.slot.name).await }).await.is_ok_and(|stored| {
-            let has_value =
-                !self.is_change() || stored.value.map(Change::Save).as_ref() == Some(&self.change);
-            stored.version == self.version && has_value
-        })
+        catch_store_panic(async { self.slot.store.look(grain, self.slot.name).await }).await.is_ok_and(
+            |stored| {
+                let has_value =
+                    !self.is_change() || stored.value.map(Change::Save).as_ref() == Some(&self.change);
+                stored.version == self.version && has_value
+            },
+        )
     }
 
     #[inline]
@@ -146,31 +148,33 @@ impl Staged {
 
     #[inline]
     fn change_of(field: &mut dyn Field, due: Due<'_>) -> Result<Self, String> {
-        let mut staged = Self::check_of(field);
+        let mut encoded = Self::check_of(field);
         if let Some(table) = field.table() {
             let changes = table.changes()?;
-            (staged.is_table, staged.refills_void) = (true, table.refills_void());
-            staged.seems_stored = changes.rows.is_empty() && changes.header != TableHeader::Void;
-            match staged.seems_stored {
+            (encoded.is_table, encoded.refills_void) = (true, table.refills_void());
+            encoded.seems_stored = changes.rows.is_empty() && changes.header != TableHeader::Void;
+            match encoded.seems_stored {
                 true => table.mark_unchanged(),
-                false => (staged.change, staged.rows) = (Change::Save(changes.header.encode()), changes.rows),
-            }
-        } else if field.is_cleared() {
-            staged.change = Change::Clear;
-        } else {
-            let json = field.encode()?;
-            staged.digest = Some(Digest::of(&json));
-            match due {
-                _ if field.awaits_commit() => {}
-                Due::Since(undo) if undo.take_as_unchanged(field, &json) => return Ok(staged),
-                Due::Since(_) => {}
-                Due::Through | Due::Automatic | Due::Earlier => {
-                    staged.seems_stored = staged.digest == field.digest()
+                false => {
+                    (encoded.change, encoded.rows) = (Change::Save(changes.header.encode()), changes.rows)
                 }
             }
-            staged.change = Change::Save(json);
+        } else if field.is_cleared() {
+            encoded.change = Change::Clear;
+        } else {
+            let json = field.encode()?;
+            encoded.digest = Some(Digest::of(&json));
+            match due {
+                _ if field.awaits_commit() => {}
+                Due::Since(undo) if undo.take_as_unchanged(field, &json) => return Ok(encoded),
+                Due::Since(_) => {}
+                Due::Through | Due::Automatic | Due::Earlier => {
+                    encoded.seems_stored = encoded.digest == field.digest()
+                }
+            }
+            encoded.change = Change::Save(json);
         }
-        Ok(staged)
+        Ok(encoded)
     }
 
     async fn prepare(&mut self, owner: &dyn Owner, fields: Fields<'_>) -> Result<(), ErrorKind> {

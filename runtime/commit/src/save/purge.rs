@@ -11,7 +11,7 @@ use millet_core::{
     store::{Change, Commit, Part, RowRange, TableHeader, Version},
 };
 
-use super::store::{InDoubt, Request, failed, failure, store};
+use super::store::{InDoubt, Request, error_for_caller, fail_activation, submit};
 use crate::fields::{
     Owner,
     field::Fields,
@@ -34,7 +34,8 @@ pub fn purge_some<'a>(owner: &'a dyn Owner, fields: Fields<'a>) -> BoxFuture<'a,
     });
     Box::pin(async move {
         let Some((slot, version, start)) = next else { return Ok(false) };
-        let rest = purge_page(owner, &slot, version, start).await.map_err(|kind| failed(owner, kind))?;
+        let rest =
+            purge_page(owner, &slot, version, start).await.map_err(|kind| fail_activation(owner, kind))?;
         fields(&mut |field| {
             if let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, &slot)) {
                 table.mark_purged(version.next(), rest.clone());
@@ -76,8 +77,8 @@ async fn purge_page(
     let change = if rest.is_some() { Change::Save(TableHeader::Void.encode()) } else { Change::Clear };
     let removals = page.items.into_iter().map(|(key, _)| (key, None)).collect();
     let part = Part::new(owner.write(&grain, slot.name, version), change).with_rows(removals);
-    let not_saved = |error| failure("the commit", &error);
+    let not_saved = |error| error_for_caller("the commit", &error);
     let (commit, in_doubt) = (Commit::new(vec![part]).map_err(not_saved)?, InDoubt::new(owner));
-    in_doubt.end(store(owner, &*slot.store, Request::Commit(&commit), until).await).map_err(not_saved)?;
+    in_doubt.end(submit(owner, &*slot.store, Request::Commit(&commit), until).await).map_err(not_saved)?;
     Ok(rest)
 }

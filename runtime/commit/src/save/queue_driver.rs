@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     Active,
-    active::queue::{Ended, Released},
+    active::queue::{CommitOutcome, QueuedActivation},
     rules::{
         group::Group,
         queue::{Stage, Ticket},
@@ -17,9 +17,9 @@ use crate::{
     },
 };
 
-type Transaction = oneshot::Sender<Ended>;
+type Transaction = oneshot::Sender<CommitOutcome>;
 
-struct Sending {
+struct QueueDriver {
     /// Any activation of the node.
     active: Active,
     due: Option<Ticket>,
@@ -27,13 +27,13 @@ struct Sending {
 
 impl Active {
     /// Sends a stage that has become due.
-    pub(crate) fn send_stage(&self, stage: Ticket) {
-        let sending = Sending { active: self.clone(), due: Some(stage) };
-        self.node().spawner.spawn("commits", Box::pin(sending.run()));
+    pub(crate) fn spawn_queue_driver(&self, stage: Ticket) {
+        let driver = QueueDriver { active: self.clone(), due: Some(stage) };
+        self.node().spawner.spawn("commits", Box::pin(driver.run()));
     }
 }
 
-impl Sending {
+impl QueueDriver {
     async fn run(mut self) {
         while let Some((id, Stage { group, released, transactions })) = self.start() {
             if let Err(error) = store(group, &released).await {
@@ -42,16 +42,16 @@ impl Sending {
             // Each output has its own exit check, which cannot wait for a frozen session.
             let is_checked = may_leave(&released).await;
             for transaction in transactions {
-                drop(transaction.send(Ended { handed: Handed::Stored, is_checked }));
+                drop(transaction.send(CommitOutcome { handed: Handed::Stored, is_checked }));
             }
-            released.iter().for_each(|(Released(active), last)| active.commits.note_stored(*last));
+            released.iter().for_each(|(QueuedActivation(active), last)| active.commits.note_stored(*last));
             let mut next = self.active.queue().stages.finish(id);
             self.due = next.pop();
-            next.into_iter().for_each(|stage| self.active.send_stage(stage));
+            next.into_iter().for_each(|stage| self.active.spawn_queue_driver(stage));
         }
     }
 
-    fn start(&mut self) -> Option<(Ticket, Stage<Released, Transaction>)> {
+    fn start(&mut self) -> Option<(Ticket, Stage<QueuedActivation, Transaction>)> {
         let id = self.due.take()?;
         let stage = self.active.queue().stages.start(id)?;
         self.due = Some(id);
@@ -61,12 +61,12 @@ impl Sending {
     fn fail(
         &mut self,
         id: Ticket,
-        released: Vec<(Released, Ticket)>,
+        released: Vec<(QueuedActivation, Ticket)>,
         sent: Vec<Transaction>,
         error: &StoreError,
     ) {
         sabotage!(Q2, let released = {
-            released.iter().for_each(|(Released(active), last)| active.commits.note_stored(*last));
+            released.iter().for_each(|(QueuedActivation(active), last)| active.commits.note_stored(*last));
             Vec::new()
         });
         let (failed, behind) = self.remove(id, &released);
@@ -91,21 +91,21 @@ impl Sending {
     fn remove(
         &mut self,
         id: Ticket,
-        released: &[(Released, Ticket)],
-    ) -> (Vec<Released>, Vec<Stage<Released, Transaction>>) {
+        released: &[(QueuedActivation, Ticket)],
+    ) -> (Vec<QueuedActivation>, Vec<Stage<QueuedActivation, Transaction>>) {
         self.due = None;
         let mut queue = self.active.queue();
         let behind = queue.stages.fail(id);
         let all = released.iter().chain(behind.iter().flat_map(|stage| &stage.released));
-        let failed =
-            all.filter(|(Released(active), _)| !active.commits.has_failed.swap(true, Ordering::Relaxed));
+        let failed = all
+            .filter(|(QueuedActivation(active), _)| !active.commits.has_failed.swap(true, Ordering::Relaxed));
         (failed.map(|(active, _)| active.clone()).collect(), behind)
     }
 }
 
 /// The node has stopped, or an output has panicked. No later turn may count as stored, and the queue and its activations
 /// must not keep each other in memory.
-impl Drop for Sending {
+impl Drop for QueueDriver {
     fn drop(&mut self) {
         if let Some((id, stage)) = self.start() {
             let error = StoreError::Unknown("the task that stores it has ended".into());
@@ -118,8 +118,8 @@ impl Drop for Sending {
     }
 }
 
-async fn store(group: Group, released: &[(Released, Ticket)]) -> Result<(), StoreError> {
-    let ((Released(first), _), others) = released.split_first().expect("a stage has an activation");
+async fn store(group: Group, released: &[(QueuedActivation, Ticket)]) -> Result<(), StoreError> {
+    let ((QueuedActivation(first), _), others) = released.split_first().expect("a stage has an activation");
     let commit = group.into_commit()?;
     if !may_leave(others).await {
         return Err(StoreError::SessionEnded(first.owner().token().session));
@@ -127,9 +127,9 @@ async fn store(group: Group, released: &[(Released, Ticket)]) -> Result<(), Stor
     first.store(&commit, first.owner().now().after(limits::DEFAULT_DEADLINE)).await
 }
 
-async fn may_leave(released: &[(Released, Ticket)]) -> bool {
+async fn may_leave(released: &[(QueuedActivation, Ticket)]) -> bool {
     let mut are_valid = true;
-    for (Released(active), _) in released {
+    for (QueuedActivation(active), _) in released {
         are_valid &= active.may_leave().await;
     }
     are_valid

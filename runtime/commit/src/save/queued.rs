@@ -15,11 +15,11 @@ use tokio::sync::oneshot;
 use super::{
     changes::{Changes, InboxChange},
     encode::Due,
-    store::{TURN, failure},
+    store::{TURN, error_for_caller},
 };
 use crate::{
     Active, Commits,
-    active::queue::{Place, Released},
+    active::queue::{QueuePosition, QueuedActivation},
     errors::{reason, unanswered},
     fields::field::Fields,
     rules::queue::Ticket,
@@ -72,7 +72,7 @@ impl Commits {
     }
 
     /// The queue has taken a commit. No other turn has seen its changes yet.
-    pub(crate) fn note_staged(&self, Place { ticket, depth }: Place) {
+    pub(crate) fn note_staged(&self, QueuePosition { ticket, depth }: QueuePosition) {
         let pipeline = &mut self.state().pipeline;
         pipeline.staged = pipeline.staged.max(ticket);
         if depth > COMMITS {
@@ -138,7 +138,7 @@ impl Active {
         if !needs_commit {
             return;
         }
-        let (released, mut queue) = ([Released(self.clone())], self.queue());
+        let (released, mut queue) = ([QueuedActivation(self.clone())], self.queue());
         if self.commits.has_failed.load(Ordering::Relaxed) {
             return;
         }
@@ -149,9 +149,9 @@ impl Active {
         }
         let depth = queue.stages.depth(&released[0]);
         drop(queue);
-        self.commits.note_staged(Place { ticket: added.ticket, depth });
+        self.commits.note_staged(QueuePosition { ticket: added.ticket, depth });
         if added.is_due {
-            self.send_stage(added.stage);
+            self.spawn_queue_driver(added.stage);
         }
         saved.into_iter().for_each(|(part, version)| self.mark_saved(fields, part, version));
     }
@@ -160,7 +160,7 @@ impl Active {
     pub(crate) fn note_failed(&self, error: &StoreError) {
         let why = not_saved(error);
         // Before the end can begin: the commit may still arrive (R3).
-        self.owner().unsettle();
+        self.owner().mark_write_in_doubt();
         self.resident.clone().end(&why);
         let mut state = self.state();
         state.pipeline.failure = Some(Box::new(error.clone()));
@@ -171,5 +171,5 @@ impl Active {
 }
 
 fn not_saved(error: &StoreError) -> ErrorKind {
-    ErrorKind::Unknown { why: reason(failure(TURN, error)) }
+    ErrorKind::Unknown { why: reason(error_for_caller(TURN, error)) }
 }

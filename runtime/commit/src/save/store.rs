@@ -17,7 +17,7 @@ use crate::fields::{Owner, retry::retry, slots::Slot};
 /// Log filters select saves by the prefix `millet_commit::fields`, or by its alias `millet_table`.
 const LOG_TARGET: &str = "millet_commit::fields::writing";
 /// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
-const FULL_PATIENCE: Duration = Duration::from_secs(2);
+const FULL_INBOX_TIMEOUT: Duration = Duration::from_secs(2);
 /// What errors call a turn's changes.
 pub(crate) const TURN: &str = "the turn's commit";
 
@@ -34,7 +34,7 @@ pub(crate) enum Request<'a> {
 
 /// Writes under the activation's lease. Returns the new version of a single state. Every error but `Unknown` and
 /// `Unsupported` is certain (T6).
-pub(crate) async fn store(
+pub(crate) async fn submit(
     owner: &dyn Owner,
     store: &dyn StateStore,
     request: Request<'_>,
@@ -54,17 +54,17 @@ pub(crate) async fn store(
         }
     };
     let (mut may_arrive, mut full_since) = (false, None);
-    let may_pass = |error: &StoreError| {
+    let is_transient = |error: &StoreError| {
         may_arrive |= !is_definite(error);
         match (error, request) {
             (StoreError::Unavailable(_), _) | (StoreError::Unsupported(_), Request::Commit(_)) => true,
             (StoreError::Full(_), Request::Commit(commit)) if !commit.growing_inboxes().is_empty() => {
-                owner.now().since(*full_since.get_or_insert(owner.now())) < FULL_PATIENCE
+                owner.now().since(*full_since.get_or_insert(owner.now())) < FULL_INBOX_TIMEOUT
             }
             _ => false,
         }
     };
-    retry(owner, until, ask, may_pass).await.map_err(|error| match (&error, request) {
+    retry(owner, until, ask, is_transient).await.map_err(|error| match (&error, request) {
         (StoreError::Unknown(_), _) | (StoreError::Unsupported(_), Request::CommitIfSupported(_)) => error,
         _ if may_arrive => StoreError::Unknown(error.to_string()),
         _ => error,
@@ -86,12 +86,12 @@ pub async fn write(
 ) -> Result<Version, ErrorKind> {
     let (grain, in_doubt) = (owner.grain(), InDoubt::new(owner));
     let write = owner.write(&grain, slot.name, version);
-    let stored = store(owner, &*slot.store, Request::State(&write, value), until).await;
-    in_doubt.end(stored).map_err(|error| failure(&format!("state {:?}", slot.name), &error))
+    let stored = submit(owner, &*slot.store, Request::State(&write, value), until).await;
+    in_doubt.end(stored).map_err(|error| error_for_caller(&format!("state {:?}", slot.name), &error))
 }
 
 /// Ends the activation after a failed save. The turn has run, so the error must not invite a retry (R13).
-pub(crate) fn failed(owner: &dyn Owner, kind: ErrorKind) -> ErrorKind {
+pub(crate) fn fail_activation(owner: &dyn Owner, kind: ErrorKind) -> ErrorKind {
     let kind = match kind {
         ErrorKind::TooLarge { .. } => kind,
         kind => ErrorKind::Unknown { why: crate::errors::reason(kind) },
@@ -126,24 +126,24 @@ impl<'a> InDoubt<'a> {
 
     pub(crate) fn end<T>(self, answer: Result<T, StoreError>) -> Result<T, StoreError> {
         if answer.as_ref().err().is_none_or(is_definite) {
-            self.settle();
+            self.disarm();
         }
         answer
     }
 
-    pub(crate) fn settle(self) {
+    pub(crate) fn disarm(self) {
         std::mem::forget(self);
     }
 }
 
 impl Drop for InDoubt<'_> {
     fn drop(&mut self) {
-        self.0.unsettle();
+        self.0.mark_write_in_doubt();
     }
 }
 
 /// What the caller of a failed write hears.
-pub(crate) fn failure(what: &str, error: &StoreError) -> ErrorKind {
+pub(crate) fn error_for_caller(what: &str, error: &StoreError) -> ErrorKind {
     match *error {
         StoreError::TooLarge { bytes, limit } => {
             ErrorKind::TooLarge { what: format!("{what} of {bytes} bytes"), limit }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::fields::retry::answered;
+use crate::fields::retry::catch_store_panic;
 use futures::future::try_join_all;
 use millet_core::{
     GrainType,
@@ -26,7 +26,7 @@ impl Sweeper {
         loop {
             let (seen, view, began) = (self.sessions(), self.directory.view(), self.clock.boottime());
             let duty = Duty::new(&view, self.directory.living_session(), 1);
-            let pause = match answered(parked(store, duty)).await {
+            let pause = match catch_store_panic(parked(store, duty)).await {
                 Ok(parked) => {
                     self.report.set_parked(parked);
                     let took = self.clock.boottime().since(began);

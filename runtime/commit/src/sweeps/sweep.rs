@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::fields::retry::answered;
+use crate::fields::retry::catch_store_panic;
 use crate::{Node, inbox::HORIZON};
 use futures::future::join3;
 use millet_core::{
@@ -32,7 +32,7 @@ const AFTER_CHANGE: [(u64, Duration); 3] =
 /// While the store does not answer.
 const BACKOFF: Backoff = Backoff::from_millis(50, 500);
 /// A store that fails for longer is logged.
-const STORE_PATIENCE: Duration = Duration::from_secs(30);
+const WARN_AFTER: Duration = Duration::from_secs(30);
 
 /// What a node sweeps with. Its session must carry the [`declaration`](crate::sweeps::declaration).
 pub struct Sweeper {
@@ -112,11 +112,11 @@ impl Sweeper {
         let (began, mut backoff) = (self.clock.boottime(), BACKOFF);
         loop {
             let by_ms = self.clock.wall_ms().saturating_add(ahead_ms);
-            match answered(async { store.due(by_ms, after, limits::PAGE_ITEMS).await }).await {
+            match catch_store_panic(async { store.due(by_ms, after, limits::PAGE_ITEMS).await }).await {
                 Ok(page) => return page,
                 // Members of an older build have no messages.
                 Err(StoreError::Unsupported(_)) => return Page::default(),
-                Err(_) if self.clock.boottime().since(began) < STORE_PATIENCE => {}
+                Err(_) if self.clock.boottime().since(began) < WARN_AFTER => {}
                 Err(error) => self.report.store_fails(&error, self.clock.boottime()),
             }
             sleep(backoff.pause()).await;

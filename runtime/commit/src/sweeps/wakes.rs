@@ -15,7 +15,7 @@ const PLACE_FOR: Duration = Duration::from_millis(200);
 /// Slower ones that go on. Any more are left to the next sweep.
 const SLOW_WAKES: usize = 2048;
 /// So long a receiver is tried. That lasts until the next sweep has found it again.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_FOR: Duration = Duration::from_secs(15);
 /// While a receiver cannot be reached.
 const BACKOFF: Backoff = Backoff::from_millis(20, 400);
 
@@ -77,14 +77,14 @@ async fn keep_trying(grain: GrainId, wake: Wake<'_>) -> Result<(), String> {
     let (mut backoff, mut last) = (BACKOFF, None);
     let tries = async {
         while let Err(error) = wake(&grain).await {
-            if !may_pass(last.insert(error).kind()) {
+            if !is_transient(last.insert(error).kind()) {
                 return false;
             }
             sleep(backoff.pause()).await;
         }
         true
     };
-    if timeout(PATIENCE, tries).await == Ok(true) {
+    if timeout(RETRY_FOR, tries).await == Ok(true) {
         return Ok(());
     }
     Err(match last.as_ref().map(PlatformError::kind) {
@@ -96,7 +96,7 @@ async fn keep_trying(grain: GrainId, wake: Wake<'_>) -> Result<(), String> {
     })
 }
 
-fn may_pass(error: &ErrorKind) -> bool {
+fn is_transient(error: &ErrorKind) -> bool {
     match error {
         ErrorKind::ActivateFailed { .. } | ErrorKind::Quarantined { .. } | ErrorKind::NoSuchMethod { .. } => {
             false

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::coordinator::{BACKOFF, Coordinator};
 use crate::{
     Active,
-    active::queue::Ended,
+    active::queue::CommitOutcome,
     errors::fail,
     history::entry::name_partners,
     rules::{
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The time for one try to tell a verdict.
-const TELL_WITHIN: Duration = Duration::from_secs(1);
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With less time left, a commit goes to no queue. A held grain ends at the deadline, and its stage would fail with it.
 const QUEUE_TIME: Duration = Duration::from_millis(100);
 /// At least so many of the last refused transactions are remembered.
@@ -59,7 +59,7 @@ impl Coordinator {
             false => self.root.store(&commit, self.call.deadline).await,
         };
         let verdict = ending::verdict(&stored, has_changes);
-        self.tell_others(&members, for_others(&outcome, verdict));
+        self.send_verdict_to_others(&members, for_others(&outcome, verdict));
         let ended = match stored {
             Ok(()) => Ok(self.root.checked(outcome).await),
             Err(StoreError::Unknown(why)) if verdict == Verdict::Unknown => Ok(in_doubt(&why)),
@@ -83,7 +83,7 @@ impl Coordinator {
         if ended.is_ok() {
             self.settle(members, None).await?;
         }
-        self.tell_all(members, Verdict::Aborted);
+        self.send_verdict_to_all(members, Verdict::Aborted);
         ended
     }
 
@@ -102,7 +102,7 @@ impl Coordinator {
         }
         let settled = join_all(Vec::from_iter(ahead().map(|member| self.is_settled(member)))).await;
         let Some((lost, _)) = ahead().zip(settled).find(|(_, is_settled)| !is_settled) else { return Ok(()) };
-        self.tell_all(members, Verdict::Aborted);
+        self.send_verdict_to_all(members, Verdict::Aborted);
         Err(Abort::Retryable(blocked(format!("an earlier commit of {} is not stored", lost.grain))))
     }
 
@@ -118,7 +118,13 @@ impl Coordinator {
     }
 
     /// It is sent once, and never repeated.
-    async fn hand_over(&self, queue: SessionId, members: &Members, commit: &Commit, is_ok: bool) -> Ended {
+    async fn hand_over(
+        &self,
+        queue: SessionId,
+        members: &Members,
+        commit: &Commit,
+        is_ok: bool,
+    ) -> CommitOutcome {
         let released = || members.held.iter().filter(|member| route::is_released(member, Some(queue)));
         let holds = Vec::from_iter(
             released().map(|member| (member.hold.1, is_ok || member.grain == self.call.target)),
@@ -129,7 +135,7 @@ impl Coordinator {
         } else if queue == own {
             let ended = timeout(
                 self.until.since(self.root.owner().now()),
-                self.root.hand_in(attempt, &holds, commit),
+                self.root.enqueue_commit(attempt, &holds, commit),
             );
             return ended
                 .await
@@ -143,7 +149,7 @@ impl Coordinator {
         let Some(sent) = fits.then(|| self.root.node().owners.send_to(queue, &mut envelope)).flatten() else {
             return Handed::Declined.into();
         };
-        Ended::from(match sent.await {
+        CommitOutcome::from(match sent.await {
             // The grain is not active.
             Ok(answer) if answer.is_empty() => Handed::Declined,
             Ok(answer) => decode(&answer).unwrap_or_else(|why| Handed::Unknown(why.to_string())),
@@ -156,14 +162,14 @@ impl Coordinator {
         &self,
         outcome: Outcome,
         mut members: Members,
-        (queue, Ended { handed, is_checked }): (SessionId, Ended),
+        (queue, CommitOutcome { handed, is_checked }): (SessionId, CommitOutcome),
         verdict: Verdict,
     ) -> Result<Outcome, Abort> {
         if !matches!(handed, Handed::Unknown(_)) {
             members.held.retain(|member| !route::is_released(member, Some(queue)));
         }
         let holds_root = members.held.iter().any(|member| member.grain == self.call.target);
-        self.tell_others(&members, for_others(&outcome, verdict));
+        self.send_verdict_to_others(&members, for_others(&outcome, verdict));
         let ended = match handed {
             Handed::Stored if is_checked && !holds_root => Ok(outcome),
             Handed::Stored => Ok(self.root.checked(outcome).await),
@@ -194,22 +200,22 @@ impl Coordinator {
         self.root.resident.neighbours()?.find(grain)
     }
 
-    fn tell_all(&self, members: &Members, verdict: Verdict) {
-        self.tell_others(members, verdict);
+    fn send_verdict_to_all(&self, members: &Members, verdict: Verdict) {
+        self.send_verdict_to_others(members, verdict);
         self.root.decide(self.attempt, verdict);
     }
 
-    fn tell_others(&self, members: &Members, verdict: Verdict) {
+    fn send_verdict_to_others(&self, members: &Members, verdict: Verdict) {
         let held = members.held.iter().map(|member| (&member.grain, Some(member.session)));
         for (grain, session) in held.chain(members.unanswered.iter().map(|grain| (grain, None))) {
             if *grain != self.call.target {
-                self.tell(grain, session, verdict);
+                self.send_verdict(grain, session, verdict);
             }
         }
     }
 
     /// A grain that does not hear it waits until the deadline, and may end then (T1).
-    fn tell(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
+    fn send_verdict(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
         let peer = session.filter(|session| *session != self.attempt.timestamp.session);
         // A call would wait for a shard that is being handed over, and the shard waits for this verdict.
         if peer.is_none() {
@@ -220,9 +226,9 @@ impl Coordinator {
         }
         let (node, until) = (self.root.node().clone(), self.until);
         let mut envelope =
-            Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(TELL_WITHIN));
+            Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(VERDICT_TIMEOUT));
         let sent = peer.and_then(|peer| node.owners.send_to(peer, &mut envelope));
-        let told = async move {
+        let delivery = async move {
             if let Some(sent) = sent
                 && sent.await.is_ok()
             {
@@ -230,7 +236,7 @@ impl Coordinator {
             }
             let mut backoff = BACKOFF;
             loop {
-                envelope.deadline = node.clock.boottime().after(TELL_WITHIN);
+                envelope.deadline = node.clock.boottime().after(VERDICT_TIMEOUT);
                 let Err(CallError::Platform(error)) = node.owners.call(envelope.clone()).await else {
                     return;
                 };
@@ -240,7 +246,7 @@ impl Coordinator {
                 tokio::time::sleep(backoff.pause()).await;
             }
         };
-        self.root.node().spawner.spawn("verdict", Box::pin(told));
+        self.root.node().spawner.spawn("verdict", Box::pin(delivery));
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) const BACKOFF: Backoff = Backoff::from_millis(5, 250);
 /// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller hears a certain answer.
 const RESERVE: Duration = Duration::from_millis(500);
 /// How often a transaction that waits for another grain looks whether its first grain has left. Its node may be leaving.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// An overload that lasts longer is not retried, as for a player at the bound of stored answers.
 const LONG_OVERLOAD: Duration = Duration::from_secs(60);
 
@@ -77,7 +77,7 @@ impl Coordinator {
         // Stored work counts the deaths that it may cause (T17). So only its first try gets over a lost call, and only one.
         let work = Retry::of(&self.call.context).filter(|retry| retry.work.is_some());
         let mut has_lost_a_call = false;
-        let (mut joined, mut backoff) = (settled(first.await, Members::default()), BACKOFF);
+        let (mut joined, mut backoff) = (merge_root_answer(first.await, Members::default()), BACKOFF);
         let outcome = loop {
             let wanted = joined.1.wanted;
             let abort = match self.finish(joined.0, joined.1).await {
@@ -134,7 +134,7 @@ impl Coordinator {
             let plain = wire::envelope(&grain, wire::METHOD, Bytes::new(), self.call.deadline);
             let mut held = self.root.send_join(join, Envelope { sender, request, chain, ..plain });
             let answer = loop {
-                match tokio::time::timeout(LOOK_EVERY, &mut held).await {
+                match tokio::time::timeout(POLL_INTERVAL, &mut held).await {
                     Ok(answer) => break answer,
                     Err(_) if self.root.owner().has_ended() => break Err(ErrorKind::Fenced.into()),
                     Err(_) => {}
@@ -144,7 +144,7 @@ impl Coordinator {
         }
         match &members.abort {
             Some(abort) => (fail(abort.error()), members),
-            None => settled(self.call_root(!members.held.is_empty()).await, members),
+            None => merge_root_answer(self.call_root(!members.held.is_empty()).await, members),
         }
     }
 
@@ -165,7 +165,7 @@ impl Coordinator {
                 call,
                 taken,
                 callers,
-                cargo: None,
+                moved_rows: None,
             },
             self.call.deadline,
         )
@@ -193,7 +193,7 @@ impl Coordinator {
 }
 
 /// Adds the first grain's answer to what the attempt holds already.
-fn settled(joined: Joined, mut members: Members) -> (Outcome, Members) {
+fn merge_root_answer(joined: Joined, mut members: Members) -> (Outcome, Members) {
     let (outcome, below) = joined.unwrap_or_else(|why| (fail(why), Members::default()));
     members.merge(below);
     (outcome, members)

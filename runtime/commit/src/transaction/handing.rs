@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     Active,
-    active::queue::{Contents, Ended, Offer, Place, Released, Taken},
+    active::queue::{CommitOutcome, Contents, Offer, QueuePosition, QueuedActivation, Taken},
     history::journal::Recorded,
     rules::{Attempt, Verdict, queue::Added, route::Handed},
     wire::{HandOver, encode},
@@ -64,23 +64,28 @@ impl Active {
     ) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
         Box::pin(async move {
             Ok(encode(&match Commit::new(parts) {
-                Ok(commit) => self.hand_in(attempt, &holds, &commit).await.handed,
+                Ok(commit) => self.enqueue_commit(attempt, &holds, &commit).await.handed,
                 Err(_) => Handed::Declined,
             }))
         })
     }
 
     /// Gives a commit to this node's queue, ends these holds, and waits for the store.
-    pub(super) async fn hand_in(&self, attempt: Attempt, holds: &[(u64, bool)], commit: &Commit) -> Ended {
-        let may_pass = self.may_be_stored(commit);
-        sabotage!(Q9, let may_pass = true);
+    pub(super) async fn enqueue_commit(
+        &self,
+        attempt: Attempt,
+        holds: &[(u64, bool)],
+        commit: &Commit,
+    ) -> CommitOutcome {
+        let may_be_stored = self.may_be_stored(commit);
+        sabotage!(Q9, let may_be_stored = true);
         let (done, ended) = oneshot::channel();
-        let taken = may_pass.then(|| self.queue().take(attempt, holds, commit, done)).flatten();
+        let taken = may_be_stored.then(|| self.queue().take(attempt, holds, commit, done)).flatten();
         let Some((added, released)) = taken else { return Handed::Declined.into() };
         if added.is_due {
-            self.send_stage(added.stage);
+            self.spawn_queue_driver(added.stage);
         }
-        released.into_iter().for_each(|Released(active)| active.decide(attempt, Verdict::Committed));
+        released.into_iter().for_each(|QueuedActivation(active)| active.decide(attempt, Verdict::Committed));
         ended.await.unwrap_or_else(|_| Handed::Unknown("its node has stopped".into()).into())
     }
 
@@ -108,15 +113,15 @@ impl Contents {
         attempt: Attempt,
         holds: &[(u64, bool)],
         commit: &Commit,
-        done: oneshot::Sender<Ended>,
-    ) -> Option<(Added, Vec<Released>)> {
+        done: oneshot::Sender<CommitOutcome>,
+    ) -> Option<(Added, Vec<QueuedActivation>)> {
         let is_open = |offer: &&Offer| {
             let has_failed = offer.active.commits.has_failed.load(Ordering::Relaxed);
             offer.attempt == attempt && offer.taken.is_none() && !has_failed
         };
         let offers = holds.iter().map(|(number, _)| self.offers.get(number).filter(is_open));
         let released: Vec<_> =
-            offers.map(|offer| Some(Released(offer?.active.clone()))).collect::<Option<_>>()?;
+            offers.map(|offer| Some(QueuedActivation(offer?.active.clone()))).collect::<Option<_>>()?;
         if released.is_empty() || commit.parts().is_empty() {
             return None;
         }
@@ -134,7 +139,8 @@ impl Contents {
             } else {
                 Taken::Checked
             };
-            offer.taken = Some((Place { ticket: added.ticket, depth: self.stages.depth(active) }, taken));
+            offer.taken =
+                Some((QueuePosition { ticket: added.ticket, depth: self.stages.depth(active) }, taken));
         }
         Some((added, released))
     }

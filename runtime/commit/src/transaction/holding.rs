@@ -13,10 +13,10 @@ use super::{handing::Offered, scope::Scope};
 use crate::{
     Active, Cause,
     active::queue::Taken,
+    borrowed::{BorrowedGrain, Needs},
     errors::fail,
-    fields::{cargo::Cargo, field::try_each},
+    fields::{field::try_each, moved_rows::MovedRows},
     history::journal::{Recorded, next_versions},
-    loan::{Loan, Needs},
     once::{OnRefusal, without_answers},
     rules::{
         Attempt, Verdict,
@@ -27,17 +27,17 @@ use crate::{
         members::{Abort, Member, Members, Standing},
     },
     save::{changes::check_store, undo::Undo},
-    state::{Joining, LockRequest},
+    state::{LockRequest, WaitingCall},
 };
 
 /// How often a held grain looks whether its verdict can still come.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for asking the store whether it was this grain's part that it has refused.
 const CHECK_WITHIN: Duration = Duration::from_secs(1);
 
 /// The grain, for as long as one writer or overlapping readers hold it.
 struct Held<'g> {
-    loan: Loan<'g>,
+    borrowed: BorrowedGrain<'g>,
     /// `None` until the first call. Readers change nothing, so they share it.
     undo: Option<Undo>,
     holds: Vec<Hold>,
@@ -58,27 +58,29 @@ struct Hold {
     staged: Option<Taken>,
     has_handed: bool,
     /// Removed rows that no answer takes further, as at the transaction's first grain.
-    last_stops: Vec<Arc<Cargo>>,
+    last_stops: Vec<Arc<MovedRows>>,
 }
 
 impl Active {
     /// The lock has new holders.
     pub(super) fn serve_holders(&self) {
-        self.enqueue(Needs::Grain, |loan| Box::pin(Held { loan, undo: None, holds: Vec::new() }.serve()));
+        self.enqueue(Needs::Grain, |borrowed| {
+            Box::pin(Held { borrowed, undo: None, holds: Vec::new() }.serve())
+        });
     }
 }
 
 impl Held<'_> {
     async fn serve(mut self) {
-        let active = self.loan.active.clone();
+        let active = self.borrowed.active.clone();
         loop {
             let step = active.state().lock.step();
             match step {
-                Step::Run(joining) => self.run(joining).await,
+                Step::Run(waiter) => self.run(waiter).await,
                 Step::Wait => self.wait().await,
                 Step::End(attempt, verdict) => {
                     if let (Some(hold), Some(undo)) = (self.take_hold(attempt), &self.undo) {
-                        hold.end(&mut self.loan, undo, verdict).await;
+                        hold.end(&mut self.borrowed, undo, verdict).await;
                     }
                     if self.release(attempt) {
                         return;
@@ -88,16 +90,16 @@ impl Held<'_> {
         }
     }
 
-    async fn run(&mut self, joining: Box<Joining>) {
-        let (active, Joining { number, request, answer }) = (self.loan.active.clone(), *joining);
+    async fn run(&mut self, waiter: Box<WaitingCall>) {
+        let (active, WaitingCall { number, request, answer }) = (self.borrowed.active.clone(), *waiter);
         let attempt = request.attempt;
         let mut hold = self.take_hold(attempt).unwrap_or_else(|| Hold::new(number, &request));
-        let joined = match prepare(&mut self.loan, &mut self.undo, &request).await {
-            Ok(undo) if hold.withdraw_offer() => Ok(hold.run(&mut self.loan, undo, request).await),
+        let joined = match prepare(&mut self.borrowed, &mut self.undo, &request).await {
+            Ok(undo) if hold.withdraw_offer() => Ok(hold.run(&mut self.borrowed, undo, request).await),
             Ok(_) => Err(ErrorKind::Aborted { why: "its transaction has ended".into() }),
             Err(why) => Err(why),
         };
-        let has_ended = joined.is_err() || self.loan.lent.is_broken();
+        let has_ended = joined.is_err() || self.borrowed.lent.is_broken();
         drop(answer.send(joined));
         sabotage!(T7, return active.decide(attempt, Verdict::Aborted));
         self.holds.push(hold);
@@ -108,8 +110,8 @@ impl Held<'_> {
     }
 
     async fn wait(&mut self) {
-        let active = &self.loan.active;
-        let is_quiet = timeout(LOOK_EVERY, active.commits.holder_has_news.notified()).await.is_err();
+        let active = &self.borrowed.active;
+        let is_quiet = timeout(POLL_INTERVAL, active.commits.holder_wakeup.notified()).await.is_err();
         let (now, has_ended) = (active.owner().now(), active.owner().has_ended());
         for &Hold { attempt, until, .. } in &self.holds {
             if now >= until || has_ended || (is_quiet && active.node().has_ended(attempt.timestamp.session)) {
@@ -121,7 +123,7 @@ impl Held<'_> {
 
     /// True if it was the last holder. Other work then has its turn before the next ones.
     fn release(&self, attempt: Attempt) -> bool {
-        let (active, mut state) = (&self.loan.active, self.loan.active.state());
+        let (active, mut state) = (&self.borrowed.active, self.borrowed.active.state());
         let was_last = state.lock.holders().len() <= 1;
         if was_last && state.lock.waiting_count() > 0 {
             state.grace.note_release();
@@ -131,7 +133,7 @@ impl Held<'_> {
         }
         let (dead, has_next) = (state.lock.release(attempt), state.lock.holders().len() > 0);
         drop(state);
-        active.turn_away(dead);
+        active.abort_waiters(dead);
         if was_last && has_next {
             active.serve_holders();
         }
@@ -146,21 +148,21 @@ impl Held<'_> {
 
 /// Makes the grain ready for a call.
 async fn prepare<'a>(
-    loan: &mut Loan<'_>,
+    borrowed: &mut BorrowedGrain<'_>,
     undo: &'a mut Option<Undo>,
     request: &LockRequest,
 ) -> Result<&'a Undo, ErrorKind> {
     if !request.knows_queues {
-        loan.settle().await?;
+        borrowed.wait_for_staged().await?;
     }
     if let Some(undo) = undo {
-        return if loan.lent.is_broken() { Err(ErrorKind::Fenced) } else { Ok(undo) };
+        return if borrowed.lent.is_broken() { Err(ErrorKind::Fenced) } else { Ok(undo) };
     }
-    let store = loan.active.node().store().cloned();
+    let store = borrowed.active.node().store().cloned();
     store
-        .and_then(|store| try_each(&mut loan.fields(), |field| check_store(field.slot(), &store)))
+        .and_then(|store| try_each(&mut borrowed.fields(), |field| check_store(field.slot(), &store)))
         .map_err(|why| ErrorKind::Aborted { why })?;
-    Ok(undo.insert(loan.begin_ahead().await?))
+    Ok(undo.insert(borrowed.begin_ahead().await?))
 }
 
 impl Hold {
@@ -171,17 +173,17 @@ impl Hold {
 
     async fn run(
         &mut self,
-        loan: &mut Loan<'_>,
+        borrowed: &mut BorrowedGrain<'_>,
         undo: &Undo,
         mut request: LockRequest,
     ) -> (Outcome, Members) {
         let (active, (mut outcome, mut members)) =
-            (loan.active.clone(), (Ok(Bytes::new()), Members::default()));
+            (borrowed.active.clone(), (Ok(Bytes::new()), Members::default()));
         if let Some((call, cause)) = request.call.take() {
             let method = call.method;
-            (outcome, members) = self.turn(loan, undo, (call, cause), &mut request).await;
+            (outcome, members) = self.turn(borrowed, undo, (call, cause), &mut request).await;
             if !self.may_keep_effects(&active, method) {
-                loan.restore(undo);
+                borrowed.restore(undo);
                 (self.parts, self.recorded, self.has_handed) = Default::default();
                 let conflict = Abort::Conflict(active.owner().grain());
                 outcome = fail(conflict.error());
@@ -195,7 +197,7 @@ impl Hold {
         // A panic ends the hold, so nothing could be awaited here. A retry would only panic again.
         let has_panicked = matches!(&outcome, Err(CallError::Platform(error)) if error.ran() == Ran::Yes);
         let standing =
-            if has_panicked { Standing::default() } else { self.offer(&active, loan.lent.is_wanted()) };
+            if has_panicked { Standing::default() } else { self.offer(&active, borrowed.lent.is_wanted()) };
         let (hold, call_count) = ((token.epoch, self.number), self.call_count);
         members.add(Member { grain, session: token.session, hold, call_count, parts, standing });
         (active.checked(outcome).await, members)
@@ -203,24 +205,25 @@ impl Hold {
 
     async fn turn(
         &mut self,
-        loan: &mut Loan<'_>,
+        borrowed: &mut BorrowedGrain<'_>,
         undo: &Undo,
         (call, cause): (Envelope, Cause),
         request: &mut LockRequest,
     ) -> (Outcome, Members) {
-        let (grain, token) = (loan.active.owner().grain(), loan.active.owner().token());
+        let (grain, token) = (borrowed.active.owner().grain(), borrowed.active.owner().token());
         let chain = call.chain.with(Frame { grain: grain.clone(), shared: false });
         let refusal = match cause {
             Cause::Call => OnRefusal::Undo,
             Cause::Joined => OnRefusal::Keep,
             Cause::Message => OnRefusal::Fail,
         };
-        let (is_last_stop, cargo) = (request.cargo.is_none(), request.cargo.take().unwrap_or_default());
-        cargo.contents().turn = (token.session.0, self.number, self.call_count);
-        let scope = Scope::new(loan.active.clone(), request, chain, call.request, cargo.clone());
+        let (is_last_stop, moved_rows) =
+            (request.moved_rows.is_none(), request.moved_rows.take().unwrap_or_default());
+        moved_rows.contents().turn = (token.session.0, self.number, self.call_count);
+        let scope = Scope::new(borrowed.active.clone(), request, chain, call.request, moved_rows.clone());
         let ((mut outcome, fault), mut members) = {
-            let turn = pin!(loan.turn(call, cause, undo, refusal));
-            cargo.around(pin!(scope.around(turn))).await
+            let turn = pin!(borrowed.turn(call, cause, undo, refusal));
+            moved_rows.around(pin!(scope.around(turn))).await
         };
         if let (Err(error), Fault::Blocked | Fault::Unclear) = (&outcome, fault) {
             // The method may have made an error of its own of that (T16).
@@ -228,14 +231,14 @@ impl Hold {
         }
         if !matches!(outcome, Err(CallError::Platform(_))) {
             let collected =
-                cargo.around(pin!(self.collect(loan, undo, request.taken, outcome.is_err()))).await;
+                moved_rows.around(pin!(self.collect(borrowed, undo, request.taken, outcome.is_err()))).await;
             match collected {
                 Ok(has_changed) => members.has_changed |= has_changed,
                 Err(why) => outcome = fail(why),
             }
         }
-        if is_last_stop && outcome.is_ok() && !cargo.contents().rows.is_empty() {
-            self.last_stops.push(cargo);
+        if is_last_stop && outcome.is_ok() && !moved_rows.contents().rows.is_empty() {
+            self.last_stops.push(moved_rows);
         }
         if let Err(CallError::App(_)) = outcome {
             members.note_refusal(&grain);
@@ -246,7 +249,7 @@ impl Hold {
     /// Returns whether the last turn has changed anything. The stored answer of a refusal does not count.
     async fn collect(
         &mut self,
-        loan: &mut Loan<'_>,
+        borrowed: &mut BorrowedGrain<'_>,
         undo: &Undo,
         taken: Option<MessageId>,
         has_failed: bool,
@@ -255,7 +258,8 @@ impl Hold {
         if self.recorded.take().is_some() {
             self.parts.pop();
         }
-        let changes = loan.changes(undo, Vec::from_iter(taken).into(), Some(self.attempt.timestamp)).await?;
+        let changes =
+            borrowed.changes(undo, Vec::from_iter(taken).into(), Some(self.attempt.timestamp)).await?;
         let earlier = std::mem::replace(&mut self.parts, changes.parts);
         self.recorded = changes.recorded;
         let own = &self.parts[..self.parts.len() - usize::from(self.recorded.is_some())];
@@ -306,36 +310,36 @@ impl Hold {
         self.staged.is_none()
     }
 
-    async fn end(mut self, loan: &mut Loan<'_>, undo: &Undo, verdict: Verdict) {
+    async fn end(mut self, borrowed: &mut BorrowedGrain<'_>, undo: &Undo, verdict: Verdict) {
         self.withdraw_offer();
         match (self.staged.take(), ending::of(verdict, self.has_handed)) {
-            (Some(Taken::Checked), _) | (None, Ending::Restore) => loan.restore(undo),
-            (Some(Taken::Kept(versions)), _) => self.keep(loan, versions),
+            (Some(Taken::Checked), _) | (None, Ending::Restore) => borrowed.restore(undo),
+            (Some(Taken::Kept(versions)), _) => self.keep(borrowed, versions),
             (None, Ending::Keep) => {
                 if let Some(recorded) = self.recorded.take() {
                     recorded.accept(&next_versions(&self.parts));
                 }
-                self.keep(loan, self.changes().map(|part| part.write().version.next()));
+                self.keep(borrowed, self.changes().map(|part| part.write().version.next()));
             }
             (None, Ending::RestoreAndCheck) => {
-                loan.restore(undo);
-                Box::pin(end_if_stale(&loan.active, &self.parts)).await;
+                borrowed.restore(undo);
+                Box::pin(end_if_stale(&borrowed.active, &self.parts)).await;
             }
             (None, Ending::End { next_opens }) => {
                 if next_opens {
-                    loan.active.owner().unsettle();
+                    borrowed.active.owner().mark_write_in_doubt();
                 }
-                loan.active.end("the outcome of its transaction has not come".into());
+                borrowed.active.end("the outcome of its transaction has not come".into());
             }
         }
     }
 
     /// Counts the changes as stored, with these versions.
-    fn keep(&self, loan: &mut Loan<'_>, versions: impl IntoIterator<Item = Version>) {
-        let active = loan.active.clone();
-        self.last_stops.iter().for_each(|cargo| cargo.finish(active.node().drops()));
+    fn keep(&self, borrowed: &mut BorrowedGrain<'_>, versions: impl IntoIterator<Item = Version>) {
+        let active = borrowed.active.clone();
+        self.last_stops.iter().for_each(|moved_rows| moved_rows.finish(active.node().drops()));
         for (part, version) in self.changes().zip(versions) {
-            active.mark_saved(&mut loan.fields(), part, version);
+            active.mark_saved(&mut borrowed.fields(), part, version);
         }
         let mut state = active.state();
         state.sent = Default::default();
@@ -354,7 +358,7 @@ async fn end_if_stale(active: &Active, parts: &[Part]) {
     let Some(commit) = Commit::new(checks).ok().filter(|_| !parts.is_empty()) else { return };
     let checked = active.store(&commit, active.owner().now().after(CHECK_WITHIN)).await;
     if let (Verdict::Stale, Err(error)) = (ending::verdict(&checked, false), checked) {
-        active.owner().unsettle();
+        active.owner().mark_write_in_doubt();
         active.end(format!("the store has refused its part of a transaction: {error}"));
     }
 }

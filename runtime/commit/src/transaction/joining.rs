@@ -10,7 +10,7 @@ use millet_core::{
 use crate::{
     Active, Cause,
     errors::unanswered,
-    fields::cargo::Cargo,
+    fields::moved_rows::MovedRows,
     rules::members::{Abort, Members},
     state::LockRequest,
     wire::{Answer, Join, Returned},
@@ -18,7 +18,7 @@ use crate::{
 
 /// So long an attempt waits for a grain that is between two owners. Its shard may be waiting for a grain that the attempt
 /// holds, and a failover should not stop the grains of other nodes.
-const OWNER_PATIENCE: Duration = Duration::from_millis(2);
+const OWNER_TIMEOUT: Duration = Duration::from_millis(2);
 /// Larger calls and answers are encoded within a node too. So their limit does not depend on where the grains are.
 const SMALL_BYTES: usize = limits::MESSAGE_BYTES / 8;
 /// More than the encoding adds to a part, a row or a message.
@@ -43,7 +43,7 @@ impl Active {
             }
             let (holds_others, envelope) = (join.holds_others, Envelope { args: join.encode(), ..envelope });
             decode(match holds_others {
-                true => node.owners.call_within(envelope, OWNER_PATIENCE).await,
+                true => node.owners.call_within(envelope, OWNER_TIMEOUT).await,
                 false => node.owners.call(envelope).await,
             })
         })
@@ -65,10 +65,10 @@ impl Active {
         envelope: Envelope,
     ) -> impl Future<Output = Result<Answer, ErrorKind>> + use<> {
         let Join { attempt, holds_others, longer_ms, call, rows, access } = join;
-        let cargo = rows.map(|rows| {
-            let cargo = Arc::<Cargo>::default();
-            cargo.receive(rows, call.as_ref().map(|(_, args)| args));
-            cargo
+        let moved_rows = rows.map(|rows| {
+            let moved_rows = Arc::<MovedRows>::default();
+            moved_rows.receive(rows, call.as_ref().map(|(_, args)| args));
+            moved_rows
         });
         let (grain, deadline, knows_queues) = (envelope.target.clone(), envelope.deadline, access.is_some());
         let until = deadline.after(Duration::from_millis(longer_ms).min(limits::MAX_DEADLINE));
@@ -78,7 +78,7 @@ impl Active {
         let access =
             call.as_ref().map_or(Ok(access.unwrap_or_default()), |(call, _)| self.access_of(call.method));
         let joined = access.map(|access| {
-            let (taken, cargo) = (None, cargo.clone());
+            let (taken, moved_rows) = (None, moved_rows.clone());
             let request = LockRequest {
                 attempt,
                 access,
@@ -88,7 +88,7 @@ impl Active {
                 call,
                 taken,
                 callers,
-                cargo,
+                moved_rows,
             };
             self.join(request, deadline)
         });
@@ -97,7 +97,7 @@ impl Active {
             if let Err(CallError::Platform(error)) = &outcome {
                 members.abort(Abort::of(&error.clone().at(&grain)));
             }
-            let rows = cargo.map(|cargo| cargo.contents().rows.clone()).unwrap_or_default();
+            let rows = moved_rows.map(|moved_rows| moved_rows.contents().rows.clone()).unwrap_or_default();
             Ok(Answer { returned: Returned::of(&outcome), members, rows })
         }
     }
@@ -105,7 +105,7 @@ impl Active {
     /// An answer that is too large leaves its removed rows behind. If that is not enough, it aborts the transaction.
     fn encode_answer(&self, mut answer: Answer) -> Bytes {
         let encoded = answer.encode().or_else(|| {
-            let left = Cargo::default();
+            let left = MovedRows::default();
             left.receive(std::mem::take(&mut answer.rows), None);
             left.finish(self.node().drops());
             answer.encode()
@@ -125,13 +125,14 @@ pub(super) fn record_answer(
     members: &mut Members,
     grain: &GrainId,
     answer: Answered,
-    cargo: Option<&Cargo>,
+    moved_rows: Option<&MovedRows>,
 ) -> Option<Returned> {
     let Answer { returned, members: below, rows } =
         answer.inspect_err(|error| members.note_failure(grain, error)).ok()?;
     members.merge(below);
-    if let Some(cargo) = cargo {
-        cargo.receive(rows, if let Some(Returned::Value(value)) = &returned { Some(value) } else { None });
+    if let Some(moved_rows) = moved_rows {
+        moved_rows
+            .receive(rows, if let Some(Returned::Value(value)) = &returned { Some(value) } else { None });
     }
     returned
 }

@@ -13,15 +13,15 @@ use crate::{
         lock::{Access, Asked},
         members::{Abort, Members},
     },
-    state::{Callers, Joined, Joining, LockRequest},
+    state::{Callers, Joined, LockRequest, WaitingCall},
 };
 
 /// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
-const PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A line that has not moved for so long may be in a ring.
 const STALL: Duration = Duration::from_millis(10);
 /// A wait of so many times as long counts as a stall too, because it keeps the attempt's other grains from their work.
-const LOOKS: u32 = 25;
+const MAX_POLLS: u32 = 25;
 
 impl Active {
     /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may be in a ring.
@@ -53,16 +53,17 @@ impl Active {
         deadline: BootTime,
     ) -> impl Future<Output = Joined> + use<> {
         let left = deadline.since(self.owner().now());
-        let patience = if request.holds_others { left.min(PATIENCE) } else { left };
+        let lock_timeout = if request.holds_others { left.min(LOCK_TIMEOUT) } else { left };
         let is_first = matches!(request.call, Some((_, Cause::Call | Cause::Message)));
         let (number, (answer, mut answered)) = (self.node().next_number(), oneshot::channel());
-        let progress = self.ask(Box::new(Joining { number, request, answer }));
+        let progress = self.ask(Box::new(WaitingCall { number, request, answer }));
         let active = self.clone();
         async move {
-            let mut answer = timeout(patience, active.watch_line(progress, &mut answered)).await;
+            let mut answer = timeout(lock_timeout, active.watch_for_stall(progress, &mut answered)).await;
             if answer.is_err() {
-                active.turn_away(active.commits.withdraw(|joining| joining.number == number));
-                answer = if is_first { Ok(answered.await) } else { timeout(left - patience, answered).await };
+                active.abort_waiters(active.commits.withdraw(|waiter| waiter.number == number));
+                answer =
+                    if is_first { Ok(answered.await) } else { timeout(left - lock_timeout, answered).await };
             }
             let late = |_| ErrorKind::Unknown { why: "no reply by the deadline".into() };
             answer.map_err(late)?.unwrap_or_else(|_| Err(unanswered()))
@@ -70,53 +71,54 @@ impl Active {
     }
 
     /// Waits for the answer. With the `progress` of the line that the call has joined, it ends the grace after a stall.
-    async fn watch_line<F: Future + Unpin>(&self, progress: Option<u32>, mut answered: F) -> F::Output {
+    async fn watch_for_stall<F: Future + Unpin>(&self, progress: Option<u32>, mut answered: F) -> F::Output {
         let Some(mut seen) = progress else { return answered.await };
-        for look in 1..=LOOKS {
+        for look in 1..=MAX_POLLS {
             if let Ok(answer) = timeout(STALL, &mut answered).await {
                 return answer;
             }
             let mut state = self.state();
-            let has_stalled = std::mem::replace(&mut seen, state.grace.progress()) == seen || look == LOOKS;
+            let has_stalled =
+                std::mem::replace(&mut seen, state.grace.progress()) == seen || look == MAX_POLLS;
             let dead = if has_stalled { state.lock.end_grace() } else { Vec::new() };
             if !dead.is_empty() {
                 state.grace.note_stall();
             }
             drop(state);
-            self.turn_away(dead);
+            self.abort_waiters(dead);
         }
         answered.await
     }
 
     /// Returns the progress of the line, if the call waits in it while its attempt holds other grains.
-    fn ask(&self, joining: Box<Joining>) -> Option<u32> {
+    fn ask(&self, waiter: Box<WaitingCall>) -> Option<u32> {
         let mut state = self.state();
         let is_full = state.lock.waiting_count() >= self.resident.settings().waiting_calls;
         if let Some(why) = state.closed.clone().or_else(|| is_full.then(|| self.overloaded())) {
-            joining.refuse(why);
+            waiter.refuse(why);
             return None;
         }
-        let LockRequest { attempt, access, holds_others, .. } = joining.request;
-        let asked = state.lock.ask(attempt, access, holds_others, joining);
+        let LockRequest { attempt, access, holds_others, .. } = waiter.request;
+        let asked = state.lock.ask(attempt, access, holds_others, waiter);
         let is_in_line = holds_others && !state.lock.is_held_by(attempt);
         let progress = is_in_line.then(|| state.grace.progress());
         drop(state);
         match asked {
             Asked::Granted => self.serve_holders(),
             Asked::Holds(dead) => {
-                self.commits.holder_has_news.notify_one();
-                self.turn_away(dead);
+                self.commits.holder_wakeup.notify_one();
+                self.abort_waiters(dead);
             }
             Asked::Queued => {}
-            Asked::Dies(joining) => self.turn_away([joining]),
+            Asked::Dies(waiter) => self.abort_waiters([waiter]),
         }
         progress
     }
 
     pub(crate) fn decide(&self, attempt: Attempt, verdict: Verdict) {
         let late = self.state().lock.decide(attempt, verdict);
-        self.commits.holder_has_news.notify_one();
-        self.turn_away(late);
+        self.commits.holder_wakeup.notify_one();
+        self.abort_waiters(late);
     }
 
     /// The running call of this attempt calls another grain.
@@ -125,14 +127,14 @@ impl Active {
         state.grace.note_call();
         let dead = state.lock.note_call(attempt);
         drop(state);
-        self.turn_away(dead);
+        self.abort_waiters(dead);
     }
 
-    pub(super) fn turn_away(&self, calls: impl IntoIterator<Item = Box<Joining>>) {
-        for joining in calls {
+    pub(super) fn abort_waiters(&self, calls: impl IntoIterator<Item = Box<WaitingCall>>) {
+        for waiter in calls {
             let abort = Abort::Conflict(self.owner().grain());
-            let (outcome, wanted) = (fail(abort.error()), joining.request.access);
-            drop(joining.answer.send(Ok((outcome, Members { wanted, ..Members::aborted(abort) }))));
+            let (outcome, wanted) = (fail(abort.error()), waiter.request.access);
+            drop(waiter.answer.send(Ok((outcome, Members { wanted, ..Members::aborted(abort) }))));
         }
     }
 }
@@ -140,18 +142,18 @@ impl Active {
 impl Commits {
     /// Those who wait for this grain through a transaction.
     pub fn waiting_callers(&self) -> Vec<Callers> {
-        self.state().lock.waiting().filter_map(|joining| joining.request.callers.clone()).collect()
+        self.state().lock.waiting().filter_map(|waiter| waiter.request.callers.clone()).collect()
     }
 
     /// Fails the transaction that this call of theirs has begun. False if it does not wait here.
     pub fn refuse_waiting(&self, call: RequestId, why: ErrorKind) -> bool {
         let is_meant =
-            |joining: &Joining| joining.request.callers.as_ref().is_some_and(|callers| callers.0 == call);
-        self.withdraw(is_meant).map(|joining| joining.refuse(why)).is_some()
+            |waiter: &WaitingCall| waiter.request.callers.as_ref().is_some_and(|callers| callers.0 == call);
+        self.withdraw(is_meant).map(|waiter| waiter.refuse(why)).is_some()
     }
 
-    fn withdraw(&self, is_meant: impl Fn(&Joining) -> bool) -> Option<Box<Joining>> {
-        let withdrawn = self.state().lock.withdraw(|joining| is_meant(joining));
-        withdrawn.inspect(|_| self.holder_has_news.notify_one())
+    fn withdraw(&self, is_meant: impl Fn(&WaitingCall) -> bool) -> Option<Box<WaitingCall>> {
+        let withdrawn = self.state().lock.withdraw(|waiter| is_meant(waiter));
+        withdrawn.inspect(|_| self.holder_wakeup.notify_one())
     }
 }

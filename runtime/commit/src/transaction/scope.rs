@@ -16,7 +16,7 @@ use super::joining::{Answered, record_answer};
 use crate::{
     Active, Commits, Try,
     errors::{fail, unanswered},
-    fields::cargo::Cargo,
+    fields::moved_rows::MovedRows,
     rules::{
         Attempt,
         fault::Fault,
@@ -44,7 +44,7 @@ pub struct Scope {
     request: RequestId,
     detached: OnceLock<Arc<Try>>,
     members: Mutex<Members>,
-    cargo: Arc<Cargo>,
+    moved_rows: Arc<MovedRows>,
     /// Calls that the method no longer waits for. Their answers name the grains that need a verdict.
     dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Answered>)>>,
 }
@@ -62,7 +62,7 @@ impl Scope {
         &LockRequest { attempt, until, knows_queues, .. }: &LockRequest,
         chain: Chain,
         request: RequestId,
-        cargo: Arc<Cargo>,
+        moved_rows: Arc<MovedRows>,
     ) -> Arc<Self> {
         let (detached, members, dropped) = Default::default();
         Arc::new(Self {
@@ -74,7 +74,7 @@ impl Scope {
             request,
             detached,
             members,
-            cargo,
+            moved_rows,
             dropped,
         })
     }
@@ -154,13 +154,13 @@ impl Scope {
                 holds_others: true,
                 longer_ms: millis(self.until.since(deadline)),
                 call: Some((call.method.0, call.args.clone())),
-                rows: Some(self.cargo.contents().rows.clone()),
+                rows: Some(self.moved_rows.contents().rows.clone()),
                 access: self.knows_queues.then(Access::default),
             };
             self.active.note_call(self.attempt);
             let (method, chain) = (wire::METHOD, self.chain.clone());
             let sent = self.active.send_join(join, Envelope { method, deadline, chain, ..call });
-            let mut flight = Flight { scope: &self, grain: &grain, answer: None };
+            let mut flight = PendingCall { scope: &self, grain: &grain, answer: None };
             let answer = flight.answer.insert(sent).await;
             flight.answer = None;
             let mut members = self.members.lock();
@@ -169,7 +169,7 @@ impl Scope {
             {
                 members.abort(Abort::Conflict(grain.clone()));
             }
-            match (record_answer(&mut members, &grain, answer, Some(&self.cargo)), &members.abort) {
+            match (record_answer(&mut members, &grain, answer, Some(&self.moved_rows)), &members.abort) {
                 (Some(returned), None | Some(Abort::Refused(_))) => returned.into_outcome(),
                 (_, abort) => fail(abort.as_ref().map_or_else(unanswered, Abort::error)),
             }
@@ -184,13 +184,13 @@ impl Scope {
 }
 
 /// A call under way.
-struct Flight<'a> {
+struct PendingCall<'a> {
     scope: &'a Scope,
     grain: &'a GrainId,
     answer: Option<BoxFuture<'static, Answered>>,
 }
 
-impl Drop for Flight<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
         if let Some(answer) = self.answer.take() {
             self.scope.dropped.lock().push((self.grain.clone(), answer));

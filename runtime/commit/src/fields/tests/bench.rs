@@ -149,7 +149,7 @@ impl Owner for Bench {
         Box::pin(async { false })
     }
     fn count_saves(&self, _: u64) {}
-    fn unsettle(&self) {
+    fn mark_write_in_doubt(&self) {
         self.is_unsettled.store(true, Relaxed);
     }
     fn fail(&self, _: &ErrorKind) {}

@@ -10,8 +10,8 @@ use super::bench::Bench;
 use crate::{
     fields::{
         Rows, Table,
-        cargo::{Cargo, Carried},
         field::StateOrTable as _,
+        moved_rows::{Carried, MovedRows},
         slots::Slot,
         stored::RowValue,
     },
@@ -182,9 +182,9 @@ async fn a_transaction_carries_no_row_that_is_cleared_or_secret_or_has_no_id() {
         (|t| _ = (t.rows.slot.make_secret(), t.remove(&0)), 0),
     ];
     for (number, (turn, carried)) in cases.into_iter().enumerate() {
-        let cargo = Arc::<Cargo>::default();
-        cargo.around(after(vec![json!({ "id": 1 }), json!({ "owner": { "id": 1 } })], &turn)).await;
-        assert_eq!(cargo.contents().rows.len(), carried, "case {number}");
+        let moved_rows = Arc::<MovedRows>::default();
+        moved_rows.around(after(vec![json!({ "id": 1 }), json!({ "owner": { "id": 1 } })], &turn)).await;
+        assert_eq!(moved_rows.contents().rows.len(), carried, "case {number}");
     }
 }
 
@@ -289,9 +289,9 @@ fn a_table_takes_176_bytes() {
 
 #[test]
 fn a_build_that_carries_no_rows_reads_the_value_before_them() {
-    let cargo = Cargo::default();
-    cargo.add(Carried { ty: 5, stored: "{}".into(), unknown: None, is_taken: false });
-    let rows = cargo.contents().rows.clone();
+    let moved_rows = MovedRows::default();
+    moved_rows.add(Carried { ty: 5, stored: "{}".into(), unknown: None, is_taken: false });
+    let rows = moved_rows.contents().rows.clone();
     let bytes = wire::Answer { returned: None, members: Default::default(), rows }.encode().unwrap();
     let (alone, rest) = bytes.split_at(7);
     assert_eq!(alone, b"\x92\xc0\x94\x90\x90\xc0\xc2", "as 0.1.1 has it");

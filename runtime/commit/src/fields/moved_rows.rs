@@ -14,7 +14,7 @@ const ROWS: usize = 256;
 const BYTES: usize = 64 * 1024;
 
 tokio::task_local! {
-    static CARGO: Arc<Cargo>;
+    static MOVED_ROWS: Arc<MovedRows>;
 }
 
 /// A session, the number of a hold on it, and that of a call in the hold.
@@ -48,7 +48,7 @@ pub(crate) struct Unknown {
 
 /// What one joined turn knows of the removed rows.
 #[derive(Default)]
-pub(crate) struct Cargo(Mutex<Contents>);
+pub(crate) struct MovedRows(Mutex<Contents>);
 
 #[derive(Default)]
 pub(crate) struct Contents {
@@ -58,14 +58,14 @@ pub(crate) struct Contents {
     pub(crate) messages: Vec<Bytes>,
 }
 
-impl Cargo {
+impl MovedRows {
     /// That of the joined turn which is running.
     pub(crate) fn current() -> Option<Arc<Self>> {
-        CARGO.try_with(Arc::clone).ok()
+        MOVED_ROWS.try_with(Arc::clone).ok()
     }
 
     pub(crate) fn around<F: Future>(self: &Arc<Self>, turn: F) -> impl Future<Output = F::Output> + use<F> {
-        CARGO.scope(self.clone(), turn)
+        MOVED_ROWS.scope(self.clone(), turn)
     }
 
     pub(crate) fn contents(&self) -> MutexGuard<'_, Contents> {

@@ -27,7 +27,7 @@ pub(crate) enum Needs {
     Lease,
 }
 
-pub(crate) struct Loan<'a> {
+pub(crate) struct BorrowedGrain<'a> {
     pub(crate) active: Active,
     pub(crate) lent: &'a mut dyn Lent,
     /// A table like the grain's own, so it is committed and rolled back with them.
@@ -39,13 +39,13 @@ impl Active {
     pub(crate) fn borrow<T: Send + 'static>(
         &self,
         needs: Needs,
-        work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, T> + Send + 'static,
+        work: impl for<'a> FnOnce(BorrowedGrain<'a>) -> BoxFuture<'a, T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T, ErrorKind>> {
         let (commits, (begin, mut begun), (done, result)) =
             (self.commits.clone(), oneshot::channel(), oneshot::channel());
-        self.enqueue(needs, |loan| {
+        self.enqueue(needs, |borrowed| {
             let _ = begin.send(());
-            Box::pin(async { drop(done.send(work(loan).await)) })
+            Box::pin(async { drop(done.send(work(borrowed).await)) })
         });
         // R13
         let mut why = move || commits.state().closed.clone().filter(|_| begun.try_recv().is_err());
@@ -58,12 +58,12 @@ impl Active {
         change: InboxChange,
         sent: Vec<Outgoing>,
     ) -> Result<(), ErrorKind> {
-        let stored = self.borrow(Needs::Lease, |mut loan| {
+        let stored = self.borrow(Needs::Lease, |mut borrowed| {
             Box::pin(async move {
-                let mut undo = loan.begin().await?;
-                loan.active.state().sent.0 = sent;
-                loan.stage(&mut undo, change).await?;
-                loan.active.commits.stored().await
+                let mut undo = borrowed.begin().await?;
+                borrowed.active.state().sent.0 = sent;
+                borrowed.stage(&mut undo, change).await?;
+                borrowed.active.commits.stored().await
             })
         });
         stored.await?
@@ -73,13 +73,13 @@ impl Active {
     pub(crate) fn enqueue(
         &self,
         needs: Needs,
-        work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, ()> + Send + 'static,
+        work: impl for<'a> FnOnce(BorrowedGrain<'a>) -> BoxFuture<'a, ()> + Send + 'static,
     ) {
         let (active, mut state) = (self.clone(), self.state());
         if state.closed.is_some() {
             return;
         }
-        let job: Job = Box::new(|lent| work(Loan::new(active, lent)));
+        let job: Job = Box::new(|lent| work(BorrowedGrain::new(active, lent)));
         if let Some(dormant) = state.dormant.as_mut().filter(|_| needs == Needs::Lease) {
             dormant.jobs.push_back(job);
             let waker = dormant.waker.take();
@@ -92,7 +92,7 @@ impl Active {
     }
 }
 
-impl<'a> Loan<'a> {
+impl<'a> BorrowedGrain<'a> {
     fn new(active: Active, lent: &'a mut dyn Lent) -> Self {
         let requests = active.state().requests.take();
         Self { active, lent, requests }
@@ -100,12 +100,12 @@ impl<'a> Loan<'a> {
 
     /// Stores what earlier turns have left unsaved, and notes the states as they are then (T9).
     pub(crate) async fn begin(&mut self) -> Result<Undo, ErrorKind> {
-        self.settle().await?;
+        self.wait_for_staged().await?;
         self.begin_ahead().await
     }
 
     /// Waits for the staged commits.
-    pub(crate) async fn settle(&mut self) -> Result<(), ErrorKind> {
+    pub(crate) async fn wait_for_staged(&mut self) -> Result<(), ErrorKind> {
         if self.active.commits.is_ahead() {
             self.active.commits.stored().await.map_err(|_| ErrorKind::Fenced)?;
         }
@@ -115,7 +115,7 @@ impl<'a> Loan<'a> {
     /// As [`begin`](Self::begin), but staged commits may still be under way. Every output must wait for them (Q1).
     pub(crate) async fn begin_ahead(&mut self) -> Result<Undo, ErrorKind> {
         if self.active.commits.is_crowded() {
-            self.settle().await?;
+            self.wait_for_staged().await?;
         }
         if self.lent.is_broken() || self.lent.flush().await.is_err() {
             return Err(ErrorKind::Fenced);
@@ -170,7 +170,7 @@ impl<'a> Loan<'a> {
     }
 }
 
-impl Drop for Loan<'_> {
+impl Drop for BorrowedGrain<'_> {
     fn drop(&mut self) {
         self.active.state().requests = self.requests.take();
     }

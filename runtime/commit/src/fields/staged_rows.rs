@@ -26,13 +26,13 @@ pub(crate) struct Layer {
 
 /// A table's latest layer.
 #[derive(Clone, Default)]
-pub(crate) struct Unstored(Weak<Layer>);
+pub(crate) struct StagedRows(Weak<Layer>);
 
 /// The layers that were not stored when a read began, the latest first.
 #[derive(Default)]
 pub(crate) struct Pinned(Vec<Arc<Layer>>);
 
-impl Unstored {
+impl StagedRows {
     /// Adds the rows of a turn that takes the table from `base` to `version`. The caller keeps a new layer until its
     /// commit has ended.
     pub(crate) fn add(&mut self, base: Version, version: Version, rows: &[RowChange]) -> Option<Arc<Layer>> {
