@@ -1,11 +1,13 @@
-//! A sum of bytes that many buffers of one node share (C5).
+//! A memory budget in bytes, which many buffers of one node share (C5).
+//!
+//! It only counts. Each holder reports its size, gets the [`Pressure`] back, and decides what to drop.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
-/// So many bytes may be held in all.
+/// A limit on the bytes that all its shares hold together.
 #[derive(Debug)]
 pub struct Budget {
     limit: usize,
@@ -55,7 +57,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// Notes what the holder has now, and tells how the whole stands.
+    /// Sets the holder's size, and returns the pressure on the whole budget.
     pub fn hold(&mut self, bytes: usize) -> Pressure {
         let before = std::mem::replace(&mut self.bytes, bytes);
         if bytes != before {

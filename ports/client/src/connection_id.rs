@@ -28,7 +28,7 @@ impl fmt::Display for ConnectionId {
     }
 }
 
-/// How a connection stands at its gateway.
+/// The state of a connection at its gateway. The variants are in the order in which it passes them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 pub enum Stage {
     /// No login has begun.

@@ -1,17 +1,18 @@
-//! A member's place in a gateway's copy of a stream. Pure.
+//! A subscriber's cursor in a gateway's copy of a stream. Pure.
 //!
-//! A member has no queue (E16). Catching up and hearing live messages are the same read from its place (E13).
+//! A member has a cursor instead of a queue (E16). Replay after a resume and live delivery are the same read from that
+//! cursor, so no message is lost or repeated between the two (E13).
 
 use millet_core::sabotage;
 
 use crate::stream::{Position, Tail};
 
-/// Where a member goes on.
+/// A member's cursor: where its next read of the copy begins.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Place {
     /// After this position.
     At(Position),
-    /// Up to so many messages before this position, as far as they are kept.
+    /// Up to this many messages before this position, as far as they are kept.
     Before(Position, u32),
     /// At the copy's end, but not before this position.
     Newest(Position),
@@ -77,7 +78,7 @@ impl Place {
         found
     }
 
-    /// The member has got so many messages since [`Place::seek`].
+    /// Moves the cursor past the messages that were delivered since [`Place::seek`].
     pub fn advance(&mut self, messages: u64) {
         if let Self::At(at) = self {
             at.offset += messages;

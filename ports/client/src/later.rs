@@ -1,4 +1,4 @@
-//! What a grain tells a gateway of a reply that comes after its turn. `protocol` exports it.
+//! Deferred replies: the messages by which a grain answers a client's call after its turn. `protocol` exports them.
 
 use bytes::Bytes;
 use millet_core::{AppError, CallError, Outcome, PlatformError, Refusal};

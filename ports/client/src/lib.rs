@@ -1,22 +1,42 @@
-//! The client edge: where players connect, over WebSocket or TCP.
+//! The client edge: the gateways to which players connect, over WebSocket or TCP.
 //!
-//! A connection is a socket on a gateway. What must outlive the socket is a grain (`millet-edge-grains`). The rules
-//! that comments cite by number have their controls in `testkit/model`.
+//! Connections break and gateways crash, but a player's session and messages must survive both. So a gateway holds only
+//! sockets and caches. The session lives in the grain `millet.User`, and a room's messages in `millet.Room` (both in
+//! `system-grains/players`). Messages have sequence numbers and stay in a bounded replay buffer, so a client can resume at
+//! any gateway. These promises of docs/guarantees.md are the invariants; the E rules that comments cite keep them:
 //!
-//! Pure:
-//! - [`wire`]: packets, and their framing on a socket.
-//! - [`link`]: one connection at its gateway: handshake, login, calls, limits.
-//! - [`login`]: one user's session, as the grain `millet.User` keeps it.
-//! - [`stream`]: numbered messages, at their owner and in a gateway's copy.
-//! - [`hub`]: a member's place in such a copy.
-//! - [`view`]: values that clients watch, between a grain's node and a gateway's copy.
-//! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
-//! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call. `repeats`: and repeat.
-//! - [`middleware`]: the application's code around calls. [`rules`]: settings that change while a gateway runs.
-//! - `later`: the messages of replies that come after their turn.
-//! - [`proxy`]: the address of a client behind a proxy. [`bans`]: who is kept out.
+//! - A user has one session for each device class. A login ends the older connection before it is answered (C1).
+//! - The messages of a stream arrive in order and once, or the client is told of a gap (C2).
+//! - A slow client delays no other client, and all buffers are bounded in bytes (C5).
 //!
-//! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
+//! # The walk of a resume
+//!
+//! A player's connection to gateway A breaks, and the client comes back at gateway B. `players/` is the grains' crate.
+//!
+//! 1. A's `listen/connection.rs` waits until none of the connection's calls can start, and reports the end to the user's
+//!    grain. If A has crashed, `players/src/watches.rs` reports it when A's node session ends. The grace period begins.
+//! 2. The client connects to B. It sends `millet.login` with the old connection's secret and its position in each stream.
+//!    `link/session.rs` keeps the positions and hashes the secret. `listen/hub.rs` calls the user's grain, with retries.
+//! 3. `players/src/user.rs` feeds the login to the state machine in `login/mod.rs`, and `login/record.rs` checks the secret.
+//!    The grain asks B whether the client still waits (E5). If the old connection's end is not known yet, it tells A to end
+//!    it, and waits at most 250 ms for that (E4).
+//! 4. `players/src/user/driver.rs` stores the new connection (E3). Only then does `players/src/user/jobs.rs` send B the
+//!    admission, which has the session's number and its rooms.
+//! 5. B receives it in `listen/address.rs`. `link/places.rs` subscribes to the user's stream and to each room, from the
+//!    client's positions (E27). If B has no copy of a stream, `listen/feeds.rs` attaches to the stream's grain, whose
+//!    `stream/owner.rs` sends its replay buffer.
+//! 6. B answers the login. `link/streams.rs` sends what follows each position, and `hub.rs` finds a gap where the copy
+//!    no longer reaches back that far. Live messages follow by the same code (E13).
+//!
+//! # Modules
+//!
+//! - Pure state machines: [`wire`] (packets and framing), [`link`] (one connection), [`login`] (one user's sessions),
+//!   [`stream`] (numbered messages), [`hub`] (a subscriber's cursor), [`view`] (watched values). The models in
+//!   `testkit/model` check the rules of sessions and streams, and switch each off with `sabotage!` to see it fail.
+//! - Drivers: [`listen`] is the gateway. [`bot`] is a client for tests and load.
+//! - Between nodes: [`protocol`] has the requests of gateways and grains, with `connection_id` and `later`.
+//! - The application's part: [`routes`] (what clients may call), `repeats` (what they may retry), [`middleware`].
+//! - Protection: [`limits`], [`budget`], [`bans`], [`proxy`], and the operator's [`rules`].
 
 pub mod bans;
 pub mod bot;

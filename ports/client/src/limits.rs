@@ -1,4 +1,4 @@
-//! The fixed bounds of the client edge, each with what a client sees when it bites (docs/clients/protocol.md).
+//! The fixed limits of the client edge, each with the error that a client sees beyond it (docs/clients/protocol.md).
 
 use std::time::Duration;
 

@@ -1,6 +1,21 @@
 //! The application's code on a gateway: it sees, changes or refuses clients' calls, and sees or changes their answers.
 //!
-//! `checks` runs calls and handshakes through the layers, which may wait. `pushes` shows them events.
+//! The layers nest. A call or a handshake passes them in the order in which they were added, and an answer in reverse order.
+//! A layer runs on the connection's task and must not block. To wait, for example for a grain, it returns a [`Check`], which
+//! that task polls. Invariants:
+//!
+//! - A call that waits for a check keeps its place in the connection's queue, so calls to one grain stay in order (E7).
+//! - All checks of one call or handshake share one deadline. After it, the client gets `busy`.
+//! - A panic in a layer fails that one call or handshake. The connection's task survives it (E2).
+//! - The SDK's own calls, whose routes begin with `millet.`, bypass the layers.
+//!
+//! ```text
+//! call:     A.call, A's check, B.call, B's check, the grain
+//! answer:   B.answer, A.answer, the client
+//! ```
+//!
+//! `checks` runs calls and handshakes through the layers. `pushes` has the separate middleware for events, which cannot
+//! wait.
 
 mod checks;
 mod pushes;

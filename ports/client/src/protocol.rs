@@ -1,4 +1,4 @@
-//! What gateways and the grains of users and rooms ask each other.
+//! The requests between gateways and the grains of users and rooms.
 //!
 //! Each request is a Rust-first call with one argument, `request`: MessagePack with named fields. A field that is added
 //! needs a default, since two builds run side by side in an upgrade.

@@ -1,4 +1,4 @@
-//! Which routes a client may repeat, and the request ids that grains see for them (docs/requests.md). Pure.
+//! Which routes a client may retry, and the request ids by which grains recognize a retry (docs/requests.md). Pure.
 
 use millet_core::{
     MethodId, RequestId, ServiceInfo,

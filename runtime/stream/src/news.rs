@@ -1,12 +1,14 @@
-//! Where idle readers wait. Their turns have ended; only the answer "ask again" is held back. It says nothing about
-//! the grain's state, so it needs no exit check.
+//! Long polling: holds back the answers of readers that have caught up.
+//!
+//! Their turns have ended, and the held answer only says "call again". It reveals nothing of the grain's state, so it needs
+//! no exit check.
 
 use std::{fmt, sync::Arc, time::Duration};
 
 use millet_core::BoxFuture;
 use parking_lot::Mutex;
 
-/// The longest time that an answer is held back. It also bounds how long a reader that has gone takes up a place.
+/// The longest time that an answer is held back. It also bounds how long a reader that has left stays listed.
 pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 /// The readers that wait at one [`News`]. Further ones poll.
 const READERS: usize = 16_384;

@@ -1,4 +1,4 @@
-//! Reads a stream page by page. Stream methods change nothing, so a failed call is simply repeated.
+//! Reads a stream page by page. Stream methods change nothing, so a failed call is retried.
 
 use std::{
     pin::Pin,
@@ -19,12 +19,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::page::{Next, Page, Streaming};
 
-/// How long the call for one page is repeated: several failovers. Then the reader gets the error.
+/// How long the call for one page is retried: several failovers. Then the reader gets the error.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 const BACKOFF: Backoff = Backoff::from_millis(20, 1000);
 /// The pause after [`Next::Later`].
 const POLL: Duration = Duration::from_millis(100);
-/// A call that is late so soon had no time at all: the turn that reads is past its deadline.
+/// A call that times out sooner had no time at all: the reading turn is past its deadline, so a retry cannot help.
 const AT_ONCE: Duration = Duration::from_millis(1);
 
 /// The items of a stream. It holds one page, and asks for the next when that is used up. Drop it to cancel.
@@ -118,7 +118,7 @@ fn now() -> Instant {
     sleep(Duration::ZERO).deadline()
 }
 
-/// Whether a call that has failed after so long may succeed later.
+/// Whether a retry may succeed. `took` is the duration of the failed call.
 fn is_transient(kind: &ErrorKind, took: Duration) -> bool {
     match kind {
         // The activation that reads has ended.

@@ -1,7 +1,7 @@
-//! What a user's grains do with clients, users and rooms.
+//! The handles by which the application's grains reach clients, users and rooms.
 //!
-//! Every method here is one or more calls. Its errors are those of any call, and dropping its future leaves open
-//! whether it has taken effect.
+//! Each async method makes one or more calls, and can fail as any call. If its future is dropped, it may or may not have
+//! taken effect.
 
 mod sessions;
 
@@ -33,7 +33,7 @@ use crate::{
 const JOIN_WAIT: Duration = Duration::from_secs(1);
 /// A leave or a kick waits this long to learn how far a room is. Then it goes on, and the client hears a gap there.
 const HEAD_WAIT: Duration = Duration::from_secs(2);
-/// A message that its stream has no room for is offered again after this time.
+/// The pause before a message is sent again after [`Published::Later`].
 const PUBLISH_RETRY: Duration = Duration::from_millis(5);
 /// The longest window of a room: messages must leave before its tail drops them.
 const WINDOW_MS: u64 = 1000;
@@ -200,7 +200,7 @@ impl UserHandle {
         self.calls.call::<user::Kick>(&self.name, user::KickArgs { reason, rooms }).await
     }
 
-    /// How the user stands.
+    /// The user's presence, sessions and rooms.
     ///
     /// # Errors
     /// `BadKey` for an id that no user can have.
@@ -220,7 +220,7 @@ impl UserHandle {
         (&self.calls.out, self.calls.left())
     }
 
-    /// How far the rooms of a connected user are. Those that do not answer in time are left out.
+    /// The head positions of a connected user's rooms. Those that do not answer in time are left out.
     async fn heads(&self) -> Vec<(StreamName, Position)> {
         let calls = self.calls.with_short_deadline();
         let status = calls.call::<user::Status>(&self.name, user::StatusArgs {}).await;
@@ -366,7 +366,7 @@ impl RoomHandle {
         self.call::<room::Configure>(room::ConfigureArgs { options }).await
     }
 
-    /// How the room stands.
+    /// The room's position, options and gateways.
     ///
     /// # Errors
     /// `BadKey` for a name that is empty or over 128 bytes.
@@ -437,7 +437,7 @@ impl Calls {
         })
     }
 
-    /// For calls that must leave time for the one behind them.
+    /// For a preliminary call, which must leave time for the main one.
     fn with_short_deadline(&self) -> Self {
         Self {
             out: self.out.clone(),
@@ -449,7 +449,7 @@ impl Calls {
         self.call::<room::Status>(room, room::StatusArgs {}).await.ok().map(|status| status.head)
     }
 
-    /// Before a message is offered again.
+    /// Pauses before a retry under backpressure, or fails if the deadline is too near.
     async fn wait_for_gateways(&self) -> Result<(), ErrorKind> {
         if self.left() <= PUBLISH_RETRY {
             let what = "gateways take this stream's messages more slowly than they are sent".into();

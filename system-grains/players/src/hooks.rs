@@ -1,5 +1,7 @@
-//! Calls the JOINED or LEFT methods of a user's grains. Each is repeated by itself, and given up after
-//! [`limits::HOOK_TRIES`]: one that never answers must not keep its user out for ever.
+//! Calls the JOINED or LEFT methods of a user's grains.
+//!
+//! Each method is retried separately, at most [`limits::HOOK_TRIES`] times: one that never answers must not block the user's
+//! logins for ever.
 
 use std::sync::Arc;
 
@@ -21,13 +23,13 @@ const NO_FIELDS: &[u8] = &[0x80];
 /// The pauses between the calls of one method.
 const BACKOFF: Backoff = Backoff::new(RETRY, limits::CALL_DEADLINE);
 
-/// One JOINED or LEFT of a session, and the methods that have yet to hear it.
+/// One JOINED or LEFT of a session, and the methods that have yet to be called.
 pub(crate) struct HookCalls {
     job: Job,
     session: u64,
     /// How many methods the session had, of both kinds.
     known: usize,
-    /// Each with its tries that have failed.
+    /// Each with its number of failed attempts.
     pending: Vec<(Hook, u8)>,
 }
 
@@ -57,7 +59,7 @@ impl HookCalls {
         self.job == *job && self.known == hooks.len()
     }
 
-    /// After `Silence`, the job starts again with the news that this returns.
+    /// Calls all pending methods. After `Silence`, the job starts again with the rest that this returns.
     pub(crate) async fn tell(
         self,
         out: Detached,

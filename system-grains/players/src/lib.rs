@@ -1,15 +1,30 @@
-//! The grains behind players' connections, written on the public API, and what a user's grains do with them.
+//! The grains behind players' connections, `millet.User` and `millet.Room`, and the handles by which other grains use them.
 //!
-//! - `user`: `millet.User`, the sessions and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
-//! - `watches`: tells users that their gateway has ended.
-//! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
-//! - `outlet`: what both do with their stream.
+//! A gateway can crash at any time, so whatever must outlive a socket lives here. These are ordinary sharded grains on the
+//! public API. They get a single activation, fencing and failover from the platform, and add no consensus of their own.
+//! The rules are the pure state machines `millet_edge::login` and `millet_edge::stream`; this crate is their driver. The
+//! opening of `millet-edge` walks a resume through both crates.
+//!
+//! Invariants:
+//!
+//! - A turn only decides and saves. Calls to gateways and to the application's grains run off the turn (E23). So a JOINED
+//!   method can push to its own user without a deadlock.
+//! - A session's record is stored before the work that depends on it starts (E3, E20).
+//! - A push or publish returns when its message has an offset, so a sender that awaits each keeps their order (E17). It does
+//!   not wait for delivery, and is no part of the sender's commit.
+//! - Messages are in memory only. An orderly move hands them to the next activation (E11); after a crash, clients get a gap.
+//!
+//! For example, a grain calls `ctx.room("inn").publish(&event)`. `handles` encodes the event and calls the grain in `room`.
+//! Its `outlet` assigns the offset, and sends one append to each gateway that has members. If a gateway is far behind, the
+//! room answers `Published::Later`, and the handle retries (backpressure).
+//!
+//! - `user`: `millet.User`, with one user's sessions and stream. `hooks`: calls JOINED and LEFT. `watches`: reports the
+//!   connections of a dead gateway as closed.
+//! - `room`: `millet.Room`, with one room's stream. `orphans`: remembers its gateways when an activation fails.
+//! - `outlet`: drives the stream of either grain.
+//! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`, `ctx.everybody()`. `later`: deferred replies.
+//! - `parts`: views that differ by watcher. `grid`: a spatial index for them.
 //! - `bans`: `millet.Bans`, the banned addresses. `missed`: counts confirmed pushes that no client will get.
-//! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`, `ctx.everybody()`.
-//! - `grid`: finds what is near a player.
-//! - `later`: replies that come after their turn. `parts`: views that differ by watcher.
-//!
-//! The rules are in the pure parts of `millet-edge`.
 
 mod bans;
 mod grid;

@@ -1,4 +1,5 @@
-//! Drives the [`Owner`] of a stream inside its grain: appends off the turn, the window, trimming.
+//! Drives the [`Owner`] of a stream inside its grain: sends appends off the turn, batches messages for a room's window,
+//! applies backpressure to senders, and trims the replay buffer.
 
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ pub(crate) struct Outlet {
     pub(crate) window: Duration,
     is_batching: bool,
     is_trim_due: bool,
-    /// Since when senders have had to wait for a gateway.
+    /// Since when senders get [`Published::Later`] because a gateway is behind.
     backpressure_since: Option<BootTime>,
 }
 
@@ -81,7 +82,7 @@ impl Outlet {
         self.backpressure_since =
             self.owner.is_ahead_by(bytes).then(|| self.backpressure_since.unwrap_or(now));
         if self.backpressure_since.is_some_and(|since| now.since(since) < patience) {
-            // A full window leaves early.
+            // Send the batch without waiting for the end of its window.
             self.is_batching = false;
             self.send(ctx);
             return Published::Later;

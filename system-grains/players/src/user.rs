@@ -1,6 +1,19 @@
-//! The grain `millet.User`: drives one user's sessions, and owns the stream that they all hear.
+//! The grain `millet.User`: drives one user's sessions, and owns the stream of pushes that they all receive.
 //!
-//! A turn only decides and saves. Everything that waits for a gateway or a player is a job off the turn (E23).
+//! The rules are in `millet_edge::login`. Each method that changes a session gives that state machine one input and then
+//! calls `step` (in `driver`). That stores the record if it has changed, and starts or aborts jobs until they match the
+//! state machine's list. A job (in `jobs`) runs off the turn, and its result is the next input. So no turn waits for a
+//! gateway or for the application's grains (E23).
+//!
+//! ```text
+//! login -> step: start Ask -> its answer -> step: store, start Remind -> ... -> step: start Admit
+//! ```
+//!
+//! The grain has two states. `session` is the login record, written before it is acted on (E3, E20). `stream` holds the
+//! replay buffer only between an orderly deactivation and the next activation (E11).
+//!
+//! Most users are connected and idle, so that case is kept small. The grain frees its state machine when it can rebuild the
+//! same from the stored record, and it needs no task of its own to watch its gateway (see `watches`).
 
 mod driver;
 mod jobs;
@@ -49,12 +62,12 @@ impl Changed {
 pub struct User {
     record: Persistent<PackedRecords>,
     image: Persistent<Option<Box<Image>>>,
-    /// Empty while the grain sleeps: the sessions then follow from `record`.
+    /// Empty while the user is connected and idle. The sessions are then rebuilt from `record` on demand.
     devices: OnceLock<Box<Devices>>,
     outlet: Outlet,
     /// By the index of its session.
     work: Vec<Work>,
-    /// How far the streams were at a kick, until its connections have ended.
+    /// The streams' positions at a kick, up to which its clients get messages. Kept until their connections have ended.
     kick_positions: Box<[(StreamName, Position)]>,
     shared: Arc<Shared>,
 }
@@ -107,7 +120,7 @@ impl Grain for User {
         if *self.record != records {
             *self.record = records;
         }
-        // This follows the grain and activates it again: its gateway may be dead, and then nobody else calls (C4). If it
+        // This tell activates the grain again at its next owner. If its gateway is dead, nothing else would (C4). If it
         // is lost, the reminder does the same later.
         let wake = user::WakeArgs { session: self.devices().session(0).record().session };
         let _lost = ctx.get::<UserService>(ctx.key().clone()).tell::<user::Wake>(wake);
@@ -291,12 +304,12 @@ impl User {
         }
     }
 
-    /// Does not wake the grain, which sleeps only with a session.
+    /// Does not rebuild `devices`, which is freed only while there is a session.
     fn has_session(&self) -> bool {
         self.devices.get().is_none_or(|it| it.sessions().any(|session| session.record().current.is_some()))
     }
 
-    /// Anybody can invent a name to resume.
+    /// A resume can name any user without a token, so an activation that holds nothing ends at once.
     fn end_if_unused(&self, ctx: &Ctx<Self>) {
         if !self.has_session() && self.devices().sessions().all(Session::is_unused) {
             ctx.deactivate_when_idle();

@@ -22,7 +22,7 @@ use crate::{
 /// tungstenite's default takes 128 KiB for each connection.
 const READ_BYTES: usize = 2048;
 
-/// What a gateway says.
+/// A packet from the gateway, or the end of the connection.
 pub(super) enum Incoming {
     Handshake(Value),
     Answer(Id, Result<Value, Value>),

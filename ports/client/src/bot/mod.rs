@@ -1,7 +1,22 @@
-//! A client in Rust, for tests and load. It logs in, resumes and moves as the SDK does (docs/clients/protocol.md).
+//! A client in Rust, for tests and load. It logs in, resumes and moves as the SDKs do (docs/clients/protocol.md).
 //!
-//! It drops no duplicates and repeats no call that may have run, so a test sees what the gateway has sent.
-//! `line` is one connection, `driver` the session.
+//! A test of the gateway needs a client that hides none of its faults. So, unlike an SDK:
+//!
+//! - It drops no duplicates. A message that the gateway sends twice is reported twice.
+//! - It never retries a call that may have run. It sends a call again only if the gateway's farewell shows that it has not.
+//!
+//! [`Bot`] is a handle on one task, which owns the connection. The task keeps the session's secrets and its position in
+//! each stream. When the connection breaks, it dials again, with exponential backoff and jitter, and resumes from those
+//! positions. When a gateway asks it to move, it opens the new connection before it gives up the old one
+//! (make-before-break, E24).
+//!
+//! For example, a test that kills the bot's gateway between two messages sees these [`Heard`] values:
+//!
+//! ```text
+//! Online { resumed: false }, Event, Lost, Online { resumed: true }, Event
+//! ```
+//!
+//! `driver` is the task, and `line` one connection. `confirmed` fetches confirmed pushes, and `views` applies patches.
 
 mod confirmed;
 mod driver;

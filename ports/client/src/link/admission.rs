@@ -1,10 +1,15 @@
-//! What decides C1 on a gateway: a connection opens once, ends for good, and lives under the node session.
+//! A connection's stage, which is the gateway's half of C1: it opens at most once, and a close is final (E2).
+//!
+//! ```text
+//! Anonymous -> Waiting -> Open
+//! any of these -> Closing -> Ended, once none of its calls can start a turn
+//! ```
 
 use millet_core::sabotage;
 
 use crate::connection_id::Stage;
 
-/// How far a connection is with its one login.
+/// The stage of a connection, which logs in at most once.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Admission(Stage);
 

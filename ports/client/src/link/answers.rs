@@ -1,4 +1,4 @@
-//! Turns the outcome of a call into what its client is told.
+//! Encodes the outcome of a call as a response or an error for its client.
 
 use std::sync::atomic::Ordering::Relaxed;
 

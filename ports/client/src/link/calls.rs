@@ -1,4 +1,7 @@
-//! A client's calls: one at a time for each grain (E7), and none forgotten while it may still start a turn (E2).
+//! The queue of a client's calls.
+//!
+//! One call to each grain is in flight at a time, which keeps their order (E7). A call whose outcome is unknown counts as in
+//! flight until its deadline has passed, because it may still start a turn (E2).
 
 use std::{
     collections::VecDeque,
@@ -37,7 +40,7 @@ pub(super) struct Call {
     pub(super) target: GrainId,
     pub(super) args: Bytes,
     request: Option<RequestId>,
-    /// For leaving while it waits, for its turn afterwards.
+    /// While the call is queued, the deadline for sending it. Afterwards, that of its turn or its deferred reply.
     pub(super) deadline: BootTime,
     /// A client without a login has chosen its key (E32).
     has_anonymous_key: bool,
@@ -119,7 +122,7 @@ impl Calls {
         waiting.len() + running.len() + unknown.len() >= limits::CALLS || self.bytes() >= limits::CALL_BYTES
     }
 
-    /// Forgets calls that can no longer start, and tells when the next one cannot, or a check runs out of time.
+    /// Drops the calls of unknown outcome that can no longer start. Returns the next deadline of such a call or a check.
     pub(super) fn expire(&mut self, now: BootTime) -> BootTime {
         let Some(lists) = &mut self.lists else { return BootTime::NEVER };
         let check = lists.checks().map(|check| check.deadline).min();
@@ -131,7 +134,7 @@ impl Calls {
         next.unwrap_or(BootTime::NEVER)
     }
 
-    /// Notes whom the method of an open call has named.
+    /// Records the user whom an open method has authenticated. The login begins if the call succeeds.
     pub(super) fn name(&mut self, number: u64, user: String, device: Option<Arc<str>>) {
         let running = &mut self.lists_mut().running;
         if let Some(call) =
@@ -194,7 +197,7 @@ impl Link {
             self.policy.chose_key(self.address, now.boot);
         }
         if call.target.ty.as_str() == OUTBOX {
-            // A small fetch can draw the same pushes again and again (E32).
+            // Limits amplification: a small fetch can return the same pushes again and again (E32).
             self.charge(outcome.as_ref().map_or(0, Bytes::len), now);
         }
         if let Err(CallError::Platform(error)) = &outcome
@@ -289,7 +292,7 @@ impl Link {
         }
     }
 
-    /// Our own clients know from the farewell that these have not run, and send them again.
+    /// Fails the queued calls. A client with the extension infers from the farewell that its requests have not run.
     pub(super) fn refuse_waiting(&mut self, reason: Reason) {
         self.calls.lists_mut().handshake_check = None;
         for call in std::mem::take(&mut self.calls.lists_mut().waiting) {
@@ -307,7 +310,7 @@ impl Link {
         }
     }
 
-    /// The gateway alone writes it (E29).
+    /// The call's request context, which only the gateway writes (E29).
     fn context(&self, call: &Call) -> Vec<(String, String)> {
         let session = self.user.as_ref().zip(self.session);
         let entries = [

@@ -34,7 +34,7 @@ impl Link {
                 (at.offset, self.streams.cursor) = (at.offset + 1, None);
                 continue;
             }
-            // A resume draws no more than the client's rate allows (E32).
+            // Replayed messages count against the client's rate, which limits amplification (E32).
             let is_replay = at.offset < replay_until;
             if self.out.len() >= limits::WRITE_BYTES || is_replay && self.rate.free_at() > now.boot {
                 break;

@@ -1,4 +1,6 @@
-//! What only some connections have: a device class, values, a ban, channels, or datagrams.
+//! The fields that most connections do not need: device class, session values, ban, channels and datagrams.
+//!
+//! They share one box, which keeps the other connections small.
 
 use std::sync::Arc;
 
@@ -59,7 +61,7 @@ impl Link {
         }
     }
 
-    /// Orders may come late or twice.
+    /// Keeps the newest version, because orders may come late or twice.
     pub(super) fn set_values(&mut self, values: Values) {
         let known = &mut self.extras.get_or_insert_default().values;
         if values.version > known.version {

@@ -1,4 +1,4 @@
-//! The forms of packets that a handshake agrees on: binary bodies, compression, and pomelo's route dictionary.
+//! Capability negotiation: the handshake agrees on binary bodies, compression, datagrams and pomelo's route dictionary.
 
 use std::borrow::Cow;
 

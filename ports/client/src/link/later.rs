@@ -1,6 +1,6 @@
-//! Calls whose turn has ended, and whose reply comes later.
+//! Deferred replies: a call whose turn has ended is parked until a grain sends its reply.
 //!
-//! Such a call can start no turn any more. So it holds back neither the next call to its grain (E7) nor the end of its
+//! A parked call cannot start another turn. So it delays neither the next call to its grain (E7) nor the end of its
 //! connection (E2).
 
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl Link {
         }
     }
 
-    /// Fails the calls whose reply is overdue, and tells when the next will be. Before a farewell it fails all, since a
+    /// Fails the calls whose reply is overdue, and returns the next deadline. Before a farewell it fails all, since a
     /// client takes a call without an answer for one that has not run.
     pub(super) fn expire_parked(&mut self, now: Now) -> BootTime {
         let is_closing = self.admission.is_closing();

@@ -1,14 +1,21 @@
-//! One connection at its gateway. Pure: packets, orders and the time come in; packets, calls and a login go out.
+//! The protocol state machine of one client connection. Pure ("sans-I/O"): `listen` drives it.
 //!
-//! - `admission`: its stage, which decides C1.
-//! - `session`: handshake, login, tokens, and the orders of the user's grain.
-//! - `data`: where a data packet goes. `calls`: the client's calls, in order for each grain.
-//! - `screen`: their rates and middleware. `answers`: what the client is told. `later`: replies after the turn.
-//! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
-//! - `events`: which of those messages are for it. `forms`: binary bodies, compression, the route dictionary.
-//! - `watches`: the views that it watches. `datagrams`: newest values over WebTransport.
-//! - `extras`: its device class, values and ban. `carrier`: a game server's channels.
-//! - `policy`: what all connections of a gateway share. `storm`: how many may log in.
+//! Packets, the user grain's orders, call results and the time go in. Packets, calls and a login come out. A connection
+//! goes through the handshake, logs in at most once, serves calls and subscriptions, and ends with a farewell. Invariants:
+//!
+//! - A closed connection never opens again. It reports `Ended` only when none of its calls can still start a turn (E2).
+//! - Calls and messages leave only while the gateway's node session is valid (E6). Heartbeats do not need it.
+//! - A client has at most one call in flight to each grain, which keeps its calls in order (E7).
+//! - Backpressure: the link takes no input while its output buffer or call queue is full, or its rate is used up (C5).
+//!
+//! For example, `packet` decodes a request and queues it. `next_call` hands it to the driver once its grain is free.
+//! `answered` takes the result and encodes the response, and `output` gives the bytes for the next write.
+//!
+//! - Login: `session` (handshake, tokens, orders), `admission` (the stage), `storm` (admission control), `forms`
+//!   (capabilities).
+//! - Calls: `data` (dispatch), `screen` (rates, middleware), `calls` (the queue), `answers`, `later` (deferred replies).
+//! - Messages: `places` (subscriptions), `streams` and `events` (delivery), `datagrams` (WebTransport), `watches` (views).
+//! - Others: `policy` (shared by all connections), `extras` (rarely used fields), `carrier` (a game server's channels).
 
 mod admission;
 mod answers;
@@ -59,7 +66,7 @@ use crate::{
     wire::{self, Data, Id, Kind, Upgrade},
 };
 
-/// Heartbeats are answered, and limits are named, at most this often.
+/// The shortest time between two unscheduled heartbeats, and between two `millet.limit` notices.
 const REPEAT: Duration = Duration::from_millis(500);
 
 /// The moment at which a link is driven.
@@ -72,7 +79,7 @@ pub(crate) struct Now {
     pub(crate) is_valid: bool,
 }
 
-/// How far pomelo's handshake is.
+/// The state of pomelo's handshake.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Handshake {
     Expected,
@@ -96,22 +103,22 @@ pub(crate) struct Link {
     counts_as_anonymous: bool,
     secret: [u8; 16],
     handshake: Handshake,
-    /// The client has offered our extension.
+    /// The handshake has offered Millet's extension (`sys.millet`), as the SDKs do. Plain pomelo clients lack it.
     pub(crate) has_extension: bool,
     /// It also reads packets that are cut into several WebSocket messages.
     pub(crate) takes_pieces: bool,
-    /// It has asked which routes it may repeat.
+    /// The client has asked which routes it may retry.
     repeats: bool,
     /// It fetches confirmed pushes, and this gateway offers them.
     confirms: bool,
     capabilities: Capabilities,
-    /// The one that its handshake was answered with.
+    /// The route dictionary that the handshake's answer has given the client.
     dictionary: Option<Arc<wire::Dictionary>>,
     admission: Admission,
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
     session: Option<u64>,
-    /// Tokens that were issued up to then renew nothing: the user was kicked (E30).
+    /// The time of the user's last kick. A token that was issued up to then cannot renew the session (E30).
     revoked_ms: Option<u64>,
     pending: Option<Box<Pending>>,
     renewal: Option<Box<Renewal>>,
@@ -121,7 +128,7 @@ pub(crate) struct Link {
     streams: Subscriptions,
     watches: Option<Box<watches::Watches>>,
     extras: Option<Box<extras::Extras>>,
-    /// Then it ends, for this reason.
+    /// When the connection will be closed, and for which reason.
     deadline: (BootTime, Reason),
     /// The handshake will be refused.
     early_refusal: Option<Reason>,
@@ -144,7 +151,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// A new connection. One that is `early_refusal` is told so once it has shown its transport.
+    /// A new connection. An `early_refusal` is sent later, when the client's transport is known.
     pub(crate) fn new(
         policy: Arc<Policy>,
         id: ConnectionId,
@@ -223,12 +230,12 @@ impl Link {
         }
     }
 
-    /// The client has taken bytes that had to wait for it. On a slow line, its heartbeats wait for ours behind them.
+    /// A blocked write has advanced. That counts as a sign of life: on a slow line, our pings queue behind the data.
     pub(crate) fn note_write_progress(&mut self, now: Now) {
         self.last_seen = now.boot;
     }
 
-    /// A part of a packet has come. The client's own ping may be behind the rest, so it gets a heartbeat unasked.
+    /// A part of a packet has arrived. The client's ping may be queued behind the rest, so it gets a heartbeat now.
     pub(crate) fn note_partial_packet(&mut self, now: Now) {
         self.last_seen = now.boot;
         if self.has_extension && self.handshake == Handshake::Done && now.boot >= self.last_beat.after(REPEAT)
@@ -254,7 +261,7 @@ impl Link {
             () if self.rate.free_at() > now.boot => Some(Reason::Flood),
             () => return true,
         };
-        // Its heartbeats wait unread.
+        // The client's heartbeats are not read meanwhile, so it must not time out.
         self.last_seen = now.boot;
         if let Some(limit) =
             limit.filter(|_| self.handshake == Handshake::Done && now.boot >= self.next_limit_notice)
@@ -341,7 +348,7 @@ impl Link {
         }
     }
 
-    /// Asks our own clients to move to another gateway. Others are closed if this one `is_leaving`.
+    /// Asks a client with the extension to move to another gateway. Others are closed if this one `is_leaving`.
     pub(crate) fn ask_to_move(&mut self, is_leaving: bool) {
         match self.has_extension && matches!(self.handshake, Handshake::Answered | Handshake::Done) {
             _ if self.admission.is_closing() || self.control.len() >= limits::WRITE_BYTES => {}
@@ -353,7 +360,7 @@ impl Link {
         }
     }
 
-    /// Does what is due, and tells when something will be again.
+    /// Handles timeouts and heartbeats, and returns when to call it next.
     pub(crate) fn tick(&mut self, now: Now) -> BootTime {
         let heartbeat = self.policy.settings.heartbeat;
         let silent = match self.handshake {

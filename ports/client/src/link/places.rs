@@ -1,7 +1,8 @@
-//! Which streams a connection hears, and where it stands in each.
+//! A connection's subscriptions, and its position in each stream.
 //!
-//! The end of a membership has a position too. The stream stays in the list until the client has got everything up to
-//! that position, or a gap (C2).
+//! The user's grain sends the session's rooms as a versioned list, and this file applies the difference. A leave has a
+//! position too: the subscription stays until the client has got everything up to that position, or a gap (C2). If the user
+//! joins the same room again meanwhile, the new subscription is queued behind the old one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,18 +21,18 @@ use crate::{
 
 /// The user's own stream and `everybody` stand before the rooms that were joined.
 const FIXED: usize = 2;
-/// Rooms that were left and are not heard to their ends. Beyond this, the oldest is a gap.
+/// The most rooms that were left and still have messages to deliver. Beyond this, the oldest ends with a gap.
 const ENDING: usize = 2 * limits::DEPARTURES;
 /// All sessions share the bytes of this name.
 static EVERYBODY_STREAM: LazyLock<StreamName> = LazyLock::new(|| StreamName::Room(EVERYBODY.into()));
 
-/// One membership.
+/// The connection's subscription to one stream, from a join to its leave.
 pub(super) struct Subscription {
     pub(super) name: StreamName,
     /// The version of the session's rooms that the join made.
     joined: u64,
     pub(super) place: Place,
-    /// Messages up to this offset were there before the connection heard the stream.
+    /// The copy's head at the first read. Messages before it are replayed, and count against the client's rate (E32).
     pub(super) replay_until: Option<u64>,
     end: Option<Box<End>>,
 }
@@ -42,7 +43,7 @@ struct End {
     version: u64,
 }
 
-/// What a resume shows.
+/// Where a resuming client says that it stopped.
 #[derive(Default)]
 pub(super) struct ResumePoint {
     pub(super) positions: BTreeMap<String, Position>,
@@ -56,7 +57,7 @@ pub(super) struct Subscriptions {
     pub(super) list: Vec<Subscription>,
     /// Memberships that wait for the end of an earlier one in the same room.
     queued: Vec<Subscription>,
-    /// Gaps that no copy tells, by the client's name for the stream.
+    /// Gaps to report that no read of a copy would find, by the client's name for the stream.
     pub(super) pending_gaps: BTreeMap<String, Position>,
     pub(super) version: u64,
     /// The client is done with the leaves up to this version; `u64::MAX` if its resume has shown no version.
@@ -68,7 +69,7 @@ pub(super) struct Subscriptions {
     /// The list has changed, and the driver or the client does not know it.
     pub(super) is_new_to_driver: bool,
     pub(super) is_new_to_client: bool,
-    /// The stream that the client takes the next push to belong to.
+    /// The stream of the last position packet. The client attributes the next push to it.
     pub(super) cursor: Option<usize>,
 }
 
@@ -100,9 +101,9 @@ impl Subscription {
         end.until = end.until.min(until);
     }
 
-    /// Ends it with a gap.
+    /// Ends the subscription at once. If messages were still owed, the client gets a gap.
     fn end_with_gap(&mut self, version: u64, pending_gaps: &mut BTreeMap<String, Position>) {
-        // A client that lets so many gather does not read, and is disconnected soon.
+        // A client with this many unreported gaps does not read, and is disconnected soon.
         if !self.is_over() && pending_gaps.len() < 4 * limits::ROOMS {
             pending_gaps.insert(self.name.for_client().to_owned(), self.place.earliest());
         }
@@ -226,7 +227,7 @@ impl Subscriptions {
         })
     }
 
-    /// Whether a resume could tell where each stream goes on.
+    /// Whether each subscription's starting point is known, so that the client could resume from it.
     pub(super) fn have_begun(&self) -> bool {
         !self
             .list
@@ -236,7 +237,8 @@ impl Subscriptions {
 
     /// The rooms, and the version that a resume shows for them.
     ///
-    /// The client forgets everything else. So both leave out no gap that it has yet to hear: the next resume finds it again.
+    /// The client forgets its positions in all other rooms. So a room with an unreported gap stays in the list, and the
+    /// version stays below its leave. If the connection breaks now, the next resume finds that gap again.
     pub(super) fn tell_rooms(&mut self) -> (Value, u64) {
         self.is_new_to_client = false;
         let ending = self.list.iter().filter_map(Subscription::left).min();
@@ -257,14 +259,14 @@ impl Subscriptions {
             .collect()
     }
 
-    /// The rooms of which only a gap is left to tell.
+    /// The rooms that have an unreported gap and no subscription.
     fn rooms_with_only_a_gap(&self) -> impl Iterator<Item = (&str, Position)> {
         let pending_gaps = self.pending_gaps.iter().map(|(name, at)| (name.as_str(), *at));
         pending_gaps
             .filter(|(name, _)| self.list.iter().all(|subscription| subscription.name.for_client() != *name))
     }
 
-    /// Takes the changes after `self.version`. `new` makes the memberships that are not heard yet.
+    /// Applies the joins and leaves after `self.version`. `new` makes the subscription for a join.
     fn apply_rooms(
         &mut self,
         Rooms { version, list, left }: Rooms,
@@ -293,7 +295,7 @@ impl Subscriptions {
             before
                 .values_mut()
                 .for_each(|subscription| subscription.end_with_gap(version, &mut self.pending_gaps));
-            // The names of rooms that this connection has never heard are gone.
+            // Rooms that this connection never knew may be among them, so the gap goes to the user's own stream.
             self.pending_gaps.insert(String::new(), Position::default());
         }
         self.version = version;

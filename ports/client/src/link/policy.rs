@@ -24,7 +24,7 @@ use crate::{
     rules::{RouteRate, Rules},
 };
 
-/// Addresses are hashed onto so many counters, so strangers cannot make the table grow.
+/// Addresses are hashed onto this many quotas, so unauthenticated clients cannot make the table grow.
 const ADDRESSES: usize = 4096;
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -84,7 +84,7 @@ pub struct Token {
     pub expires_ms: u64,
 }
 
-/// What a gateway has done so far.
+/// A gateway's counters.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Figures {
@@ -120,7 +120,7 @@ impl Counters {
     }
 }
 
-/// A rate with a burst: each use moves a point in time ahead by its cost.
+/// A rate limiter (GCRA). Each use moves a point in time ahead by its cost; it may be [`limits::BURST`] ahead of now.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Rate(BootTime);
 
@@ -133,13 +133,13 @@ impl Rate {
         if self.free_at() > now { Err(Reason::AddressLimit) } else { Ok(()) }
     }
 
-    /// From then on it may be used again.
+    /// The earliest time of the next use.
     pub(super) fn free_at(self) -> BootTime {
         BootTime(0).after(self.0.since(BootTime(0)).saturating_sub(limits::BURST))
     }
 }
 
-/// What one address does before its logins (E32).
+/// The limits of one address on connections that have not logged in (E32).
 #[derive(Default)]
 struct AddressQuota {
     connections: u32,
@@ -283,7 +283,7 @@ impl Policy {
         self.quota(address).keys.allows(now)
     }
 
-    /// Such a call has logged nobody in.
+    /// Counts a call that has chosen its key and has logged nobody in.
     pub(super) fn chose_key(&self, address: IpAddr, now: BootTime) {
         self.quota(address).keys.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
@@ -293,7 +293,7 @@ impl Policy {
         self.quota(address).failures.allows(now)
     }
 
-    /// A token or a secret was a guess.
+    /// Counts a failed authentication against the address.
     pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
         self.quota(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
     }

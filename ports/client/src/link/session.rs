@@ -28,7 +28,7 @@ use crate::{
 
 /// A login whose answer the client has not got.
 pub(super) struct Pending {
-    /// Until the driver has taken it.
+    /// `None` once the driver has taken it.
     login: Option<Login>,
     is_resume: bool,
     origin: LoginOrigin,
@@ -40,13 +40,13 @@ pub(super) struct Pending {
 
 /// A renewal whose token was issued ahead of our clock. The user's grain must know that before a kick (E30).
 pub(super) struct Renewal {
-    /// Until the driver has taken it.
+    /// `None` once the driver has taken it.
     login: Option<Login>,
     id: Option<Id>,
     answer: String,
 }
 
-/// What the client waits for.
+/// What has begun a login, and so how it is answered.
 enum LoginOrigin {
     Handshake,
     Request(Option<Id>),
@@ -124,7 +124,7 @@ impl Link {
         }
     }
 
-    /// Answers the login, once it is known where each stream begins: the client could not resume before.
+    /// Answers the login once each stream's starting point is known. Without those, the client could not resume.
     pub(crate) fn answer_login(&mut self, now: Now) {
         let is_ready = self.session.is_some() && self.admission.may_pass(now.is_valid);
         let Some(pending) = self.pending.take_if(|_| is_ready && self.streams.have_begun()) else { return };
@@ -172,7 +172,7 @@ impl Link {
         if self.close_if_banned(now) {
             return Ok(());
         }
-        // A frozen gateway takes nobody: the client may have a connection that works.
+        // A frozen gateway refuses the handshake, so that a client does not give up a working connection for it.
         self.early_refusal.or((!now.is_valid).then_some(Reason::Busy)).map_or(Ok(()), Err)?;
         // nano's clients may send nothing.
         let text = wire::read_text(if body.is_empty() { b"{}" } else { body });
@@ -363,7 +363,7 @@ impl Link {
         }
     }
 
-    /// Lets the connection last as long as its token, and tells how many milliseconds that is.
+    /// Sets the connection's deadline from its token's expiry, and returns the milliseconds until that.
     pub(super) fn expire_at(&mut self, expires_ms: Option<u64>, now: Now) -> Option<u64> {
         let left = |at| {
             (Duration::from_millis(at) + limits::LEEWAY).saturating_sub(Duration::from_millis(now.wall_ms))

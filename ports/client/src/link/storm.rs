@@ -1,15 +1,16 @@
-//! Admission in a storm of logins. Pure.
+//! Admission control for logins, as when all clients reconnect at once (a thundering herd). Pure.
 //!
-//! The cluster works on a fixed number of a gateway's logins at a time. How long each keeps its place gives the rate
-//! (Little's law), and the rate tells how long a further login would wait.
+//! A fixed number of permits bounds the logins that a gateway has in flight. The mean time for which a login holds its
+//! permit gives the throughput (Little's law), and from that follows how long a further login would wait. If that is too
+//! long, the client is refused, and told when to retry.
 
 use std::{num::NonZeroU32, time::Duration};
 
 use millet_core::BootTime;
 
-/// Places for logins that the cluster works on.
+/// The permits for one gateway's logins in flight.
 pub(crate) const LOGINS_AT_ONCE: u32 = 128;
-/// While many resumes are under way, a login takes so many places. Only the user's grain can tell a forged resume from
+/// While many resumes are in flight, a login takes this many permits. Only the user's grain can tell a forged resume from
 /// a true one, so logins slow down and never stop.
 const PERMITS_BEHIND_RESUMES: u32 = 4;
 /// A login that would wait longer is refused: `crowded`.
@@ -20,11 +21,11 @@ const FIRST_GUESS: Duration = Duration::from_millis(50);
 const LATEST_RETURN: Duration = Duration::from_secs(20);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A gateway's logins and resumes that wait for a place or have one.
+/// Counts a gateway's logins and resumes that hold a permit or wait for one.
 pub(crate) struct LoginLimiter {
     logins: u32,
     resumes: u32,
-    /// The moving average of the time for which a login keeps its place.
+    /// The moving average of the time for which a login holds its permit.
     mean: Duration,
     /// The least time between two logins, by `logins_per_second`.
     pace: Duration,
@@ -51,12 +52,12 @@ impl LoginLimiter {
         self.paced_until = BootTime(0);
     }
 
-    /// Whether a login must come back later. A resume never must.
+    /// Whether a new login is refused for now. Resumes are not checked.
     pub(crate) fn is_crowded(&self, now: BootTime) -> bool {
         self.interval() * self.logins >= LONGEST_WAIT || self.paced_until.since(now) + self.pace > SECOND
     }
 
-    /// Gives a refused client a time of its own, so that the crowd returns at the rate at which it can be let in.
+    /// Gives each refused client its own retry time, so that they return at the rate at which they can be admitted.
     pub(crate) fn retry_after(&mut self, now: BootTime) -> Duration {
         let wait = self.last_return.since(now).max(SECOND) + self.interval().max(self.pace);
         // A larger crowd is spread over the same time once more.
@@ -65,7 +66,7 @@ impl LoginLimiter {
         wait
     }
 
-    /// Counts a login or a resume, and tells how many places it takes.
+    /// Counts a login or a resume, and returns how many permits it needs.
     pub(crate) fn enter(&mut self, is_resume: bool, now: BootTime) -> u32 {
         if is_resume {
             self.resumes += 1;
@@ -77,7 +78,7 @@ impl LoginLimiter {
         self.permits()
     }
 
-    /// It is over. `held`: for how long it had a place, if it got one.
+    /// A login or resume has ended. `held`: for how long it had its permit, if it got one.
     pub(crate) fn leave(&mut self, is_resume: bool, held: Option<Duration>) {
         if is_resume {
             self.resumes -= 1;

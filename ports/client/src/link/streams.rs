@@ -1,4 +1,4 @@
-//! What a connection is sent from the copies of its streams, and their last messages before a farewell.
+//! Delivers messages from the gateway's copies to one connection, and flushes the last ones before a kick's farewell.
 
 use std::{hint::black_box, sync::atomic::Ordering::Relaxed};
 
@@ -52,7 +52,7 @@ impl Link {
         !self.admission.is_closing() && !owes_gaps && self.streams.finished().is_some()
     }
 
-    /// Tells our own clients of their rooms, if those have changed.
+    /// Sends a client with the extension its rooms, if those have changed.
     pub(crate) fn tell_rooms(&mut self, now: Now) {
         if (self.streams.is_new_to_client || !self.streams.pending_gaps.is_empty()) && self.can_deliver(now) {
             // The rooms follow, so that the client forgets the positions of these gaps.
@@ -64,7 +64,7 @@ impl Link {
         }
     }
 
-    /// Adds to the next write what follows the connection's place in a stream. True if the copy has no more for it.
+    /// Adds to the next write what follows the subscription's position. True if the copy has no more for it.
     pub(crate) fn pull(&mut self, index: usize, copy: &Tail, blocks: &mut Blocks, now: Now) -> bool {
         let can_deliver = self.can_deliver(now);
         let Some(subscription) =
@@ -74,7 +74,7 @@ impl Link {
         };
         if !can_deliver {
             if let Place::Newest(_) = subscription.place {
-                // It has no gap to tell.
+                // Fixes the starting point, which the login's answer waits for. This cannot find a gap.
                 subscription.place.seek(copy);
             }
             return false;

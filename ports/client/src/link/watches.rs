@@ -83,7 +83,7 @@ impl Link {
         };
         let Watch { id, cursor, paid, .. } = &mut list[index];
         let cost = |bytes: usize| SNAPSHOT_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
-        // Before it is fetched, which costs as much as sending it.
+        // Charge for a snapshot before it is fetched, because fetching costs as much as sending.
         if let Some(copy) = copy.as_ref().filter(|copy| *paid == 0 && copy.needs_snapshot(cursor)) {
             if snapshots.free_at() > now.boot {
                 return false;
@@ -161,7 +161,7 @@ impl Link {
     }
 }
 
-/// No key makes a view public.
+/// The room whose members may watch the view. A key cannot turn it into `everybody`.
 fn room(pattern: &str, key: &Key) -> Result<StreamName, ErrorKind> {
     let name = pattern.replace("{key}", &key.to_string());
     if name == EVERYBODY && pattern != EVERYBODY {

@@ -1,4 +1,5 @@
-//! One connection's task. It never waits for one thing only, so a client that does not read holds up no order (C5).
+//! One connection's task. It polls socket, calls, orders and timer together, so a client that does not read delays no order
+//! from a grain (C5).
 
 use std::{
     collections::BTreeMap,
@@ -38,7 +39,7 @@ use crate::{
 
 /// Rounds before the task lets others run.
 const ROUNDS: usize = 8;
-/// A frozen connection looks this often for a thaw, in case the hub has not seen the freeze.
+/// While the node is frozen, a connection checks the lease this often, in case the hub has missed the freeze.
 const FROZEN_POLL: Duration = Duration::from_millis(500);
 /// A connection may hold this much even when the gateway's buffers are full.
 const ALWAYS_BYTES: usize = 4 * 1024;
@@ -49,7 +50,7 @@ pub(super) struct Connection {
     link: Link,
     port: Port,
     requests: Option<Box<Requests>>,
-    /// Ends when the grains' threads have caught up. To the client, that is a task which gets its turn late.
+    /// Backpressure from the node: the connection pauses until the grains' threads have caught up.
     backlog: Option<BoxFuture<'static, ()>>,
     /// The user's grain may know the connection, and has yet to be told of its end.
     owes_report: bool,
@@ -64,9 +65,9 @@ pub(super) struct Connection {
     share: Share,
     /// Since when it has held more than [`ALWAYS_BYTES`].
     holds_since: Option<BootTime>,
-    /// Its bytes are needed: the socket has one round to take the farewell.
+    /// Load shedding has chosen it. The socket has one round to take the farewell.
     is_shed: bool,
-    /// Its task waits, and has left nothing to do but to write the next messages.
+    /// Its task sleeps with no other work pending, so a fan-out may write to its socket.
     is_idle: bool,
     _permit: OwnedSemaphorePermit,
 }
@@ -92,9 +93,9 @@ struct Requests {
 /// What a connection needs only at its end.
 #[derive(Default)]
 struct Ending {
-    /// Those that wait for it.
+    /// The orders to end it, which are answered when it has ended.
     end_waiters: Vec<oneshot::Sender<Stage>>,
-    /// Tells the user's grain.
+    /// The call that reports the end to the user's grain.
     report: Option<BoxFuture<'static, bool>>,
 }
 
@@ -245,7 +246,7 @@ impl Connection {
         let is_all = was_quiet && has_room && self.channels.is_none();
         let has_written = self.port.write(cx, &mut self.link, &self.hub, now);
         if self.channels.is_some() && has_written && !self.port.is_writing() && !self.port.is_closed() {
-            // A busy carrier always holds some channel's bytes. Only one that stalls is to get old.
+            // A busy carrier always holds some channel's bytes. Resetting its age sheds it only if it stalls.
             self.forget_age();
         }
         has_written && (!is_all || self.port.is_writing() || self.port.is_closed())

@@ -1,4 +1,5 @@
-//! The gateway's copies of streams: who reads each, and attaching to their owners (E12).
+//! The gateway's copies of streams, with the subscribers of each. A copy attaches to its stream's grain, and attaches again
+//! when that grain's shard moves (E12).
 
 use std::{
     hint::black_box,
@@ -48,7 +49,7 @@ struct State {
     blocks: Blocks,
     share: Share,
     members: Members<Arc<Inbox>>,
-    /// So many of them have left, and only take their last messages.
+    /// How many of the members have left the room, and only read their last messages.
     leaving: usize,
     /// `None` while an attach is under way.
     attached: Option<LastAttach>,
@@ -59,7 +60,7 @@ struct LastAttach {
     is_answered: bool,
 }
 
-/// A connection's membership in a stream, until it is dropped.
+/// A connection's handle on the copy of a stream. Dropping it unsubscribes.
 pub(super) struct FeedReader {
     feed: Arc<Feed>,
     connection: u64,
@@ -219,7 +220,7 @@ impl FeedReader {
         &self.feed.name
     }
 
-    /// For keeping it in a new list of streams, where its place may be another.
+    /// Forces the next read, because the link's position may have changed with its subscriptions.
     pub(super) fn unread(mut self) -> (StreamName, Self) {
         self.seen = 0;
         (self.feed.name.clone(), self)
@@ -238,7 +239,7 @@ impl FeedReader {
         black_box((self.seen, self.is_room));
     }
 
-    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now, and so does this.
+    /// Calls `pull` with the copy, unless that is unchanged since the last full read. Both return whether all is read.
     pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) -> bool {
         let version = self.feed.version.load(Ordering::SeqCst);
         if version == self.seen {

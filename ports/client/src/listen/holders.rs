@@ -1,6 +1,6 @@
-//! Which connections give way when the gateway's buffers are full (C5): those that have held their bytes longest.
+//! Load shedding: when the gateway's buffers are full, it closes the connections that have held bytes longest (C5).
 //!
-//! A client that reads and writes holds bytes for moments. One that stalls, or hoards, gets older and goes first.
+//! A healthy client holds bytes only for moments. One that stops reading, or never completes a packet, is closed first.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 /// Since when a connection has held bytes, and its number.
 type Age = (BootTime, u64);
 
-/// The connections that hold more than a little. `T` is what reaches one.
+/// The connections whose buffers are above the free allowance, by age. `T` is a handle on one.
 pub(super) struct LoadShedder<T> {
     limit: usize,
     table: Mutex<Table<T>>,

@@ -34,7 +34,7 @@ use crate::{
     protocol::{Closed, DeviceLogin, PlainLogin, Request},
 };
 
-/// A login without an answer is repeated after this time, and gives its place to the next.
+/// A login that is not admitted within this time releases its permit. It is also the longest pause between retries.
 const REPEAT: Duration = Duration::from_secs(1);
 /// The first pause after a failed call.
 const RETRY: Duration = Duration::from_millis(100);
@@ -174,7 +174,7 @@ impl Hub {
         R::reply(self.call(call).await)
     }
 
-    /// Repeats a login until it is refused. The connection drops this when it is admitted.
+    /// Retries a login until it is refused. The connection drops this when it is admitted.
     pub(super) async fn log_in(
         self: Arc<Self>,
         user: GrainId,
@@ -240,7 +240,8 @@ impl Hub {
                 }
                 Feeds::sweep(&self, now.boot);
             } else if now.boot.since(asked.max(self.lease.valid_until())) >= self.lease.ttl() / 2 {
-                // It may be cut off, and not hear of its end. Clients stay if no other gateway takes them.
+                // The node may be partitioned and never learn that its session has ended. So it asks clients to move.
+                // They stay if no other gateway takes them.
                 asked = now.boot;
                 self.inboxes().iter().for_each(|inbox| inbox.tell(Input::Move { is_leaving: false }));
             }

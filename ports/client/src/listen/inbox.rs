@@ -23,7 +23,7 @@ use crate::{
     protocol::{Later, NotTaken, Ordered},
 };
 
-/// Orders that wait for one connection, whose task never waits for anything else. Senders of more repeat them.
+/// The most orders that wait for one connection. Further ones are dropped, and their senders retry.
 const ORDERS: usize = 1024;
 
 pub(super) enum Input {
@@ -53,13 +53,13 @@ pub(super) struct Inbox {
     pub(super) waker: AtomicWaker,
     /// The connection, while its task lives. Only that task waits for this lock, and it holds no other lock then.
     pub(super) connection: Mutex<Option<Box<dyn Driver>>>,
-    /// A fan-out will come to it.
+    /// It is in the batch of a fan-out.
     is_queued: AtomicBool,
     /// `None` once the connection has ended.
     inputs: Mutex<Option<Vec<Input>>>,
-    /// Its bytes are needed. This is no input: a connection that has ended may still hold what its client does not read.
+    /// Load shedding has chosen it. This is a flag, since a connection that takes no more inputs may still hold bytes.
     is_shed: AtomicBool,
-    /// Confirmed pushes wait. This is no input either, since those can be dropped.
+    /// Confirmed pushes wait. This is a flag, since inputs can be dropped.
     is_hinted: AtomicBool,
     /// For operators: who is logged in, from where, since when.
     pub(super) user: OnceLock<Arc<str>>,

@@ -27,7 +27,7 @@ impl Logins {
         Self { logins: Semaphore::new(LOGINS_AT_ONCE as usize), resumes: Semaphore::new(RESUMES_AT_ONCE) }
     }
 
-    /// Waits for a place. It may be dropped at any time.
+    /// Waits for a permit. It may be dropped at any time.
     pub(super) async fn enter<'a>(
         &'a self,
         storm: &'a Mutex<LoginLimiter>,

@@ -1,13 +1,28 @@
-//! The gateway: drives a `Link` for each socket, and answers at its address `millet.Gateway/{node session}`.
+//! The gateway: the I/O driver for client connections. It also serves calls to its address, `millet.Gateway/{node session}`.
 //!
-//! - `hub`: everything that lives under one node session (E6).
-//! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
-//! - `feeds`: the copies of streams. `members`: who reads each. `fanout`: writes their messages to idle members.
-//! - `holders`: who gives way when the buffers are full.
+//! A gateway holds many mostly idle connections, and one message in a room may have to reach all of them. Each connection
+//! has one task, which drives the pure `Link` and polls its socket, calls, orders and timer together. Messages are not
+//! queued for each connection. The gateway keeps one copy of each stream, and a connection reads from its own position
+//! when its socket has taken the last write (E16). So a slow client only falls behind, and waiting messages share one
+//! write.
+//!
+//! Invariants:
+//!
+//! - Connections and copies belong to a `Hub`, which lives as long as one node session. Each write of results or messages
+//!   first checks that session's lease against the clock. When the session ends, all its connections are closed (E6).
+//! - A connection stays listed while one of its calls may start. So an unknown connection is reported as ended (E2).
+//! - A connection's task never waits for its socket alone, so a client that does not read delays no order (C5).
+//! - When the buffers are full, the connections that have held their bytes longest are closed (C5).
+//!
+//! For example, a room's grain sends an append. `address` decodes it, and `feeds` adds it to the room's copy. `fanout` then
+//! writes it to the idle members in one loop, without waking their tasks. A busy member's task is woken and reads the copy.
+//!
+//! - `hub`: everything that lives under one node session. `address`: calls from grains and operators (E26).
+//! - `connection`: one connection's task. `port`: its socket. `inbox`: how other tasks reach it.
+//! - `feeds`: the copies of streams. `members`: the subscribers of each. `fanout`: batched writes to them.
 //! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
-//! - `logins`: the queues of logins and resumes. `survey`: where clients should connect.
-//! - `bans`: follows the banned addresses. `channels`: several users on one connection.
-//! - `address`: the calls that grains and operators make to a gateway (E26).
+//! - `logins`: the queues of logins and resumes. `holders`: load shedding. `bans`: polls the banned addresses.
+//! - `survey`: finds the least loaded gateways. `channels`: several users on one game server's connection.
 
 mod address;
 mod bans;
@@ -56,7 +71,7 @@ use crate::{
     wire::Upgrade,
 };
 
-/// Connections that are being told why they are not taken. More are closed without a word.
+/// The most refused connections that are kept open to be told the reason. Further ones are closed at once.
 const REFUSALS_AT_ONCE: usize = 256;
 /// A leaving gateway asks a batch of clients to move this often (E25).
 const MOVE_EVERY: Duration = Duration::from_millis(20);
@@ -215,7 +230,7 @@ impl Gateway {
         hub.iter().for_each(|hub| hub.stop());
     }
 
-    /// What it has done so far.
+    /// Its counters.
     pub fn figures(&self) -> Figures {
         self.policy.figures()
     }

@@ -51,7 +51,7 @@ pub(super) struct Port {
     needs_lease: bool,
     /// The reads that are left, once `unsent` is the last write.
     lingering: Option<u8>,
-    /// The socket is closed then: it has taken nothing for long, or has lingered enough.
+    /// When to close the socket: the timeout of a stalled write, or the end of [`LINGER`].
     pub(super) deadline: BootTime,
 }
 
@@ -183,7 +183,7 @@ impl Port {
         }
         if self.needs_lease && !hub.is_valid() {
             self.deadline = BootTime::NEVER;
-            // The driver sets its timer for a thaw when it sees the freeze itself.
+            // If `now` is from before the freeze, ask for another round. That one sets the timer that polls the lease.
             return now.is_valid;
         }
         if let Some(datagrams) = &mut self.datagrams

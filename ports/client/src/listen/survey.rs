@@ -1,6 +1,6 @@
-//! Where clients should connect: a gateway asks the others for their addresses and loads.
+//! Load balancing for clients: a gateway polls all gateways for their addresses and numbers of connections.
 //!
-//! `GET /gateways` is answered from the last survey, so a stranger's question causes no call (E32).
+//! `GET /gateways` is answered from the last survey, so an unauthenticated request causes no call (E32).
 
 use std::{
     collections::BTreeSet,

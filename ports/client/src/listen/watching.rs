@@ -124,7 +124,7 @@ impl Reader {
         }
     }
 
-    /// Returns the users that it has named, too.
+    /// Makes one read. Returns the users that it has asked for, and the answer.
     async fn read(&self, now: BootTime) -> Result<(Vec<UserRead>, FullAnswer), PlatformError> {
         let read = {
             let (gateway, mut state) = (self.hub.session(), self.view.state.lock());

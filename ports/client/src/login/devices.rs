@@ -31,7 +31,7 @@ pub struct Records {
 /// What most users do not have.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct More<S> {
-    /// A class stays after its session, for its kick and its numbers, until its place is needed.
+    /// A class stays after its session, for its kick and its numbers, until its slot is needed.
     classes: Vec<(Arc<str>, S)>,
     /// By class; the empty name is for the session without one.
     values: BTreeMap<String, Values>,
@@ -132,7 +132,7 @@ impl Devices {
     ) -> Option<Refusal> {
         let known = self.sessions().position(|session| knows(&session.record, &login));
         let is_resume = !login.resumes.is_empty();
-        // Strangers do not learn who is banned.
+        // An unauthenticated client must not learn who is banned.
         let is_proven = known.is_some() || !is_resume || login.token_ms.is_some();
         if let Some(ban) = self.ban(now_ms).filter(|_| is_proven) {
             return Some(ban.into());
@@ -247,7 +247,7 @@ impl Devices {
         Record { session, kick, ..Record::default() }
     }
 
-    /// Finds a place for a class, which may have had one before.
+    /// Adds a device class, in a new slot or in that of a class whose session is over.
     fn add(&mut self, class: &str) -> Option<usize> {
         let new = (class.into(), Session::new(self.successor()));
         let classes = &mut self.more().classes;

@@ -1,10 +1,36 @@
-//! One user's session: which connection is the current one (C1), and when the user's grains hear JOINED and LEFT (C4).
+//! A user's session, as the grain `millet.User` keeps it: the current connection (C1), and presence notifications (C4).
 //! Pure.
 //!
-//! The driver's contract, after every input to [`Session`]:
+//! Logins of one user can race at several gateways, and any node can crash meanwhile. The user's grain serializes them: they
+//! wait in a queue, and the first replaces the current connection. Grains do not compare fencing tokens. Instead, the old
+//! connection is ended at its gateway before the new one is admitted. A timeout proves no end; only the gateway's answer or
+//! the end of its node session does (E1).
+//!
+//! [`Session`] works as a reconciliation loop. [`Session::jobs`] derives from the state which work should be running, so a
+//! new activation recovers from the stored [`Record`] alone. The driver's contract, after every input:
+//!
 //! 1. Store what [`Session::unsaved`] gives, and go on only when it is stored (E3, E20).
 //! 2. Start those of [`Session::jobs`] that do not run, and stop those that are no longer listed.
 //! 3. Report each job's end with [`Session::done`]. A job that is still listed afterwards starts again.
+//!
+//! Invariants:
+//!
+//! - A login is admitted only after all older connections have ended. A resume comes from the same client, so it waits only
+//!   briefly. The connection that it replaces stays in `unconfirmed`, and the next login waits for that one too (E4).
+//! - Presence is written ahead: `Here` is stored before JOINED is called, and `Leaving` before LEFT (E20). Both calls may be
+//!   retried. LEFT is called only when no earlier call can still start (E21).
+//! - A reminder is set before JOINED, so LEFT comes even if both the gateway and this grain's node crash (E22).
+//!
+//! For example, these are the main jobs of a first login on connection `a`, a takeover by `b`, and the session's end:
+//!
+//! ```text
+//! login(a)    Ask(a), store Here, Remind, Joined, Admit(a)
+//! login(b)    Ask(b), End(a), store b, Admit(b)
+//! closed(b)   Grace(b), store Leaving, Left, store Out
+//! ```
+//!
+//! `record` has the stored form. `devices` keeps one session for each device class. `values` has what grains set on a
+//! session.
 
 mod devices;
 mod record;
@@ -36,7 +62,7 @@ use crate::{
 /// Work that the driver does off the turn (E23).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Job {
-    /// Ask the gateway how the connection stands.
+    /// Ask the gateway for the connection's stage.
     Ask(ConnectionId),
     /// Tell the gateway to end it.
     End(ConnectionId, Farewell),
@@ -61,7 +87,7 @@ pub enum Job {
 /// How a job has ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Done {
-    /// The connection stands so. The end of its gateway's node session counts as [`Stage::Ended`].
+    /// The connection is in this stage. The end of its gateway's node session counts as [`Stage::Ended`].
     Stage(Stage),
     /// The call was answered, or the time has passed.
     Yes,
@@ -69,7 +95,7 @@ pub enum Done {
     Silence,
 }
 
-/// How far the first of the waiting logins is.
+/// The progress of the first login in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum Step {
     /// Its gateway is asked whether it still waits (E5).
@@ -80,7 +106,7 @@ enum Step {
     WaitExpired,
 }
 
-/// How far JOINED is in this activation.
+/// The running step of announcing a session: first its reminder is set, then JOINED is called.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum Announcing {
     No,
@@ -162,7 +188,7 @@ impl Session {
             return None;
         }
         let is_new = self.waiting.iter().all(|(other, _)| other.connection != login.connection);
-        // Repeating it would keep one of its gateway's places for logins.
+        // A full queue refuses the login. Left to retry, it would hold one of its gateway's permits.
         let is_full = is_new && self.waiting.len() >= limits::LOGINS;
         let refusal = self.record.refusal(&login).or(is_full.then(|| Reason::Busy.into()));
         if refusal.is_none() && is_new {
@@ -205,7 +231,8 @@ impl Session {
         let rooms = &mut self.record.rooms;
         let is_unheard = !self.record.is_announced && self.stage == Some(Stage::Waiting);
         if let Some(heir) = self.record.current.filter(|current| current.is_heir && is_unheard) {
-            // An inherited room is heard only from the login's answer on, which is after what JOINED publishes.
+            // An inherited room is delivered only from the login's answer on, so the client would miss what JOINED
+            // publishes. This join replaces it.
             rooms.list.retain(|other| other.room != membership.room || other.joined > heir.inherited);
         }
         if self.record.current.is_none() || rooms.list.iter().any(|other| other.room == membership.room) {
@@ -358,7 +385,7 @@ impl Session {
         debug_assert!(self.waiting.len() <= limits::LOGINS, "waiting logins are bounded");
         while let Some((login, _)) = self.waiting.front() {
             if self.record.refusal(login).is_some() {
-                // Its gateway hears why when it repeats the login.
+                // Its gateway gets the reason when it retries the login.
                 self.next_login();
             } else if self.may_take_over() {
                 self.take_over();
@@ -374,7 +401,7 @@ impl Session {
         }
         let is_over = self.record.current.is_none();
         match (self.announcing, self.record.is_announced) {
-            // Also before LEFT, so that no grain hears of a user's going without having heard of the coming.
+            // Also for a session that is over, so that no grain gets LEFT without JOINED.
             (Announcing::No, false) if is_over || self.stage == Some(Stage::Waiting) => {
                 self.announcing = Announcing::Reminder;
                 sabotage!(E22, self.announcing = Announcing::Joined);
@@ -433,12 +460,12 @@ impl Session {
                 is_heir: record.current.is_some_and(|old| old.is_heir),
             },
         });
-        // In a deploy, gateways name different methods. Each that has heard JOINED is owed its LEFT, and the reverse.
+        // During a deploy, gateways may name different methods. The session keeps all, so JOINED and LEFT stay paired.
         for hook in hooks {
             if !record.hooks.contains(&hook) {
                 record.is_announced &= hook.is_left;
                 if !hook.is_left && self.announcing == Announcing::Joined {
-                    // The calls under way lack it. They are given up, and made again.
+                    // The JOINED calls in flight lack this method, so they are aborted and started again.
                     (self.announcing, self.has_hook_in_doubt) = (Announcing::Reminder, true);
                 }
                 record.hooks.reserve_exact(1);

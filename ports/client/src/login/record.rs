@@ -188,7 +188,7 @@ impl Record {
             _ if login.resumes.is_empty() => None,
             Some(current) if has_secret => (current.has_token && !has_token).then_some(Reason::BadToken),
             Some(_) if has_token => Some(Reason::OldSecret),
-            // Strangers do not learn whether the user is here.
+            // An unauthenticated client must not learn whether the user is online.
             Some(_) | None => Some(Reason::SessionEnded),
         };
         reason.map(Farewell::from)

@@ -1,11 +1,31 @@
-//! Numbered messages on their way from a user's or a room's grain to the gateways (C2). Pure.
+//! Ordered delivery of messages from a user's or a room's grain to the gateways (C2). Pure.
 //!
-//! The [`Owner`] treats gateways as a Raft leader treats its followers: it sends each what follows the offset that it has
-//! confirmed. A gateway's [`Replica`] begins with all that the owner has kept, so a client that resumes is answered
-//! from the copy alone.
+//! Calls between nodes can be lost, late or repeated, yet clients must get each message once and in order. The technique is
+//! log replication, as from a Raft leader to its followers, but without a quorum and in memory. The grain's [`Owner`] gives
+//! each message the next offset, and keeps the newest ones in a bounded replay buffer, the [`Tail`]. It sends each gateway
+//! what follows that gateway's cumulative acknowledgement. A gateway's [`Replica`] starts with the owner's whole tail, so it
+//! serves a resuming client from its own copy. A message travels once to each gateway, which fans it out to the members.
 //!
-//! `marks` has a message's recipients, key and binary body. `newest` finds replaced values, and `blocks` compresses.
-//! `excerpt` cuts datagrams.
+//! Invariants:
+//!
+//! - One [`Append`] to a gateway is in flight at a time. The next one carries all that is unacknowledged (E8).
+//! - An append carries its activation's epoch as a fencing token. A gateway refuses a lower epoch than it has seen (E9).
+//! - A [`Position`] never names two different messages. An activation that lacks its predecessor's tail starts a new stream,
+//!   whose id is its own epoch (E10). Clients of the old stream are told of a gap.
+//! - An activation that ends in order stores its tail as an [`Image`]. The next one removes that from the store before it
+//!   sends anything, so a stream is continued at most once from there (E11).
+//!
+//! For example, an acknowledgement is lost:
+//!
+//! ```text
+//! owner                                   gateway, at offset 7
+//! Append { after: 7, [m8] }          ->   adds m8; its answer At(8) is lost
+//! Append { after: 7, [m8, m9] }      ->   skips m8, adds m9
+//! confirmed = 9                      <-   At(9)
+//! ```
+//!
+//! `marks` has a message's recipients, key and binary body. `newest` finds the messages that a newer value replaces
+//! (conflation). `blocks` caches compressed runs of messages. `excerpt` cuts datagrams.
 
 mod blocks;
 mod excerpt;

@@ -1,4 +1,6 @@
-//! Which messages of a tail have a newer value. A tail has this index only while it keeps a message with a key.
+//! Conflation: finds the messages of a tail that a newer value with the same key replaces, so that slow members skip them.
+//!
+//! A tail has this index only while it keeps a message with a key.
 
 use std::collections::{BTreeMap, VecDeque};
 

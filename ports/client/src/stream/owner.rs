@@ -1,4 +1,4 @@
-//! A stream at the activation that numbers its messages: the tail, and how far each gateway is.
+//! The sending side of a stream: assigns offsets, keeps the tail, and tracks what each gateway has acknowledged.
 
 use millet_core::{BootTime, Epoch, SessionId, sabotage};
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ struct Follower {
     confirmed: Option<u64>,
     /// An append is under way (E8).
     is_in_flight: bool,
-    /// It gets an append even if nothing is new: its copy may not be what it has confirmed.
+    /// It gets an append even if nothing is new, because its copy may differ from `confirmed`.
     needs_probe: bool,
 }
 
@@ -134,7 +134,7 @@ impl Owner {
                 follower.confirmed =
                     end.filter(|end| end.stream == head.stream).map(|end| end.offset.min(head.offset));
             }
-            // It has attached again since it said so.
+            // The gateway may have attached again after this answer, so it stays a follower.
             Some(Appended::Unwanted) if follower.needs_probe => {}
             Some(Appended::Unwanted) => drop(self.followers.remove(at)),
             None => {

@@ -1,4 +1,4 @@
-//! The newest messages of a stream, bounded in bytes and age (E16).
+//! The replay buffer: the newest messages of a stream, bounded in bytes and age (E16).
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -14,7 +14,7 @@ pub struct Tail {
     kept: VecDeque<(BootTime, Message)>,
     bytes: usize,
     newest: Option<Box<Newest>>,
-    /// So many messages stay whatever their age, for members that come late.
+    /// This many of the newest messages stay whatever their age, for members that join later.
     pub history: u32,
 }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// So many patches are kept, with so many bytes. The newest one stays whatever its size.
+/// The most patches that are kept, and their most bytes together. The newest one stays whatever its size.
 const PATCHES: usize = 32;
 const BYTES: usize = 32 * 1024;
 

@@ -1,11 +1,30 @@
-//! Views on their way from a grain's node to clients (C7). Pure. A gateway passes snapshots and patches on unread.
+//! Replication of views from a grain's node to clients (C7). Pure.
 //!
-//! A gateway asks with a [`Read`], one at a time for each view. The grain's node answers at once, and sends one
-//! [`Changed`] when there is more. Only answers carry values, and each passes the exit check. So a value of an older
-//! activation never follows one of a newer.
+//! A view is a value that a grain computes and clients watch. Only its latest state matters, so it needs no replay buffer of
+//! messages. It travels as a snapshot and then as patches (delta encoding). A client that is too far behind gets a new
+//! snapshot. A gateway passes both on without parsing them. `ports/views` is the grain's side.
+//!
+//! The gateway is a cache with invalidation. It sends a [`Read`], and the grain's node answers with the current version.
+//! When the value changes, that node sends one [`Changed`], which carries no data, and the gateway reads again. A lost
+//! notification delays the view until the next periodic read ([`REFRESH`]).
+//!
+//! Invariants:
+//!
+//! - A gateway has one read in flight for each view. Only answers carry values, and each passes the exit check. So a value
+//!   of an older activation never follows one of a newer activation.
+//! - A new watch gets its first snapshot from a read that began after the watch. So a client that comes from another gateway
+//!   never sees an older value than before.
+//! - A client has a cursor in the gateway's copy, and no queue (E16).
+//!
+//! ```text
+//! Read { has: None }   ->   Update { head: 4, snapshot }
+//!                      <-   Changed
+//! Read { has: 4 }      ->   Update { head: 6, two patches }
+//! ```
 //!
 //! - `history`: the newest patches, at both ends. `replica`: a gateway's copy. `packet`: what a client gets.
-//! - For views with parts: `draft` leaves the method, `by_user` travels, and `copies` has a replica for each user.
+//! - A view with parts shows each user a different subset. `draft` collects the parts from the method, `by_user` extends the
+//!   read and its answer, and `copies` keeps a replica for each user.
 
 #[doc(hidden)]
 pub mod by_user;

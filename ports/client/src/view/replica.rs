@@ -1,4 +1,4 @@
-//! A gateway's copy of a view. A client has a place in it, and no queue (E16).
+//! A gateway's copy of a view: a snapshot and the patches after it. A client has a cursor in it, and no queue (E16).
 
 use bytes::Bytes;
 use millet_core::sabotage;
@@ -18,7 +18,7 @@ pub(crate) enum WatchCursor {
 }
 
 impl WatchCursor {
-    /// Tells a failure once.
+    /// Sends a failure, unless the client has got the same one last.
     pub(crate) fn fail(&mut self, failure: &Bytes, mut put: impl FnMut(Part, &[u8])) {
         if !matches!(self, Self::Failed(told) if told == failure) {
             put(Part::Failure, failure);
@@ -121,13 +121,13 @@ impl Replica {
             + self.snapshot.as_ref().map_or(0, |it| it.bytes.len())
     }
 
-    /// Whether a client at this place can only go on with a snapshot.
+    /// Whether a client at this cursor can only go on with a snapshot.
     pub(crate) fn needs_snapshot(&self, cursor: &WatchCursor) -> bool {
         self.failure.is_none()
             && !matches!((cursor, &self.history), (WatchCursor::At(at), Some(history)) if history.after(*at).is_some())
     }
 
-    /// Gives `put` what follows a place, or notes that a snapshot is wanted.
+    /// Gives `put` what follows a cursor, or notes that a snapshot is wanted.
     pub(crate) fn pull(&mut self, cursor: &mut WatchCursor, mut put: impl FnMut(Part, &[u8])) {
         let read = match *cursor {
             WatchCursor::New | WatchCursor::Failed(_) | WatchCursor::At(_) => self.reads + 1,

@@ -1,4 +1,25 @@
-//! pomelo's packets and messages (docs/clients/protocol.md). Pure. [`Framing`] finds them in a socket's bytes.
+//! The wire format of clients: pomelo's packets and messages (docs/clients/protocol.md). Pure.
+//!
+//! Existing pomelo and nano clients must work unchanged, so the format is theirs. It has two layers. A packet is a
+//! length-prefixed frame: one byte for its [`Kind`], three for the body's length (big-endian), then the body. The body of
+//! a data packet is a message ([`Data`]): a flag, a request id as a varint, a route, and the payload. The flag says which
+//! of id and route are present. For example, request 1 to the route `a.b` with the payload `{}`:
+//!
+//! ```text
+//! 04     00 00 08   00        01   03 61 2e 62   7b 7d
+//! data   length     request   id   route         payload
+//! ```
+//!
+//! Invariants:
+//!
+//! - A packet's head is enough to refuse it, so an oversized body is never collected.
+//! - A gateway never decompresses a client's input (E32).
+//! - A request id goes back byte for byte, because clients differ in how they encode it.
+//! - Millet's additions (positions, binary bodies, LZ4 blocks, views) go only to clients whose handshake has offered its
+//!   extension.
+//!
+//! [`Framing`] finds packets in a socket's bytes, over plain TCP or WebSocket. `upgrade` reads the opening HTTP request.
+//! `dictionary` has pomelo's two-byte routes, `block` the compressed packets, and `text` the JSON that old clients can read.
 
 pub(crate) mod block;
 mod dictionary;

@@ -1,4 +1,4 @@
-//! Keeps the contract of a user's sessions: stores their records, then starts and stops their jobs.
+//! The driver of a user's sessions: after each input it stores their records, and then starts and aborts their jobs.
 
 use std::time::Duration;
 

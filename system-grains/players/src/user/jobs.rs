@@ -1,5 +1,6 @@
-//! What `millet.User` does off its turns: one future for each [`Job`] but those of `hooks` and `watches`. One that fails
-//! takes a while, since it is started again at once.
+//! The work of `millet.User` off its turns: one future for each [`Job`], except those of `hooks` and `watches`.
+//!
+//! A job that fails is started again at once, so it pauses before it reports the failure.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::{RETRY, ask_gateway};
 
 /// A resume waits this long for the old gateway to confirm the end.
 const RESUME_WAIT: Duration = Duration::from_millis(250);
-/// A gateway that takes longer to say whether a newcomer still waits loses its turn; it repeats the login.
+/// The timeout for asking a gateway about a connection. A login that times out leaves the queue; its gateway retries.
 const ASK: Duration = Duration::from_secs(2);
 
 /// `index` names the session. `grace` is what is left of the grace period.

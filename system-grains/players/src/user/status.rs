@@ -1,4 +1,4 @@
-//! How a user and each of the user's sessions stand.
+//! The status of a user and of each session, as grains and operators read it.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
