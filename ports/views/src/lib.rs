@@ -1,8 +1,22 @@
-//! Views on their grains' nodes (C7). `millet_edge::view` has the protocol, and the gateway's side.
+//! Computes watched views on their grains' nodes (C7). `millet_edge::view` has the protocol, and the gateway's side.
 //!
-//! A view that is watched has a `source`: a task that hears of its activation's exclusive turns, calls the view's
-//! method, and answers gateways. `shown` is its value with the newest patches; pure. `frames` is the same for
-//! a view with parts. Views that nobody watches have nothing.
+//! A view is a method whose result clients watch. The grain does not say what has changed. Instead, this crate calls the
+//! method again after the grain's exclusive turns, compares the result with the last one, and makes a patch. Each watched
+//! view of an activation has one task for that, a `source`, whatever the number of gateways and clients. A view that nobody
+//! watches has none.
+//!
+//! Invariants:
+//!
+//! - The view is computed by an ordinary call, whose answer waits for commits. So it shows no commit that may still fail.
+//! - Each answer to a gateway passes the activation's exit check, so a fenced activation shows nothing.
+//! - Computations are at least 10 ms apart, and further for large values. The turns in between make one patch.
+//! - A gateway is notified once after each read. While no gateway waits for one, turns cause no computation.
+//!
+//! For example, a gateway reads a player's view, and gets a snapshot. A turn changes the player's gold. The source calls the
+//! method, keeps the patch, and notifies the gateway. The gateway reads again, and gets that patch.
+//!
+//! `shown` is a view's value with its newest patches. `frames` is the same for a view with parts, and builds each user's
+//! patch. Both are pure.
 
 mod frames;
 mod shown;

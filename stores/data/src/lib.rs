@@ -1,12 +1,27 @@
 //! Lists, exports, imports, erases and expires the data of grains, in any store. docs/operate/data.md is the manual.
 //!
-//! - Without a token: `list` finds a type's grains, `table` reads rows, and `export` writes both as `line`s.
-//!   `rows` shows one grain's tables. `backup` exports without a cluster.
-//! - Under a grain's token: `import`, `replace` with its `difference`, `erase`, and the stored time of `expiry`.
-//! - `history` reads what grains had, and finds their changes.
-//! - `work` exports and imports reminders and messages. `system` says what lasts of Millet's own types.
-//! - `evidence` is what the dry run of a new build reads.
-//! - `node` brings those to the grain's holder, and has what programs call.
+//! Operators need a grain's data while the cluster runs, but a grain has a single writer, which caches its state. So reads
+//! and writes take different paths. A read goes straight to the store, and activates nothing. A write travels to the
+//! grain's node as a call does. That node ends the activation, and writes under the grain's fencing token before the next
+//! one loads.
+//!
+//! Invariants:
+//!
+//! - A grain's states are written only under its fencing token, so an import or erasure never races with a turn.
+//! - Lists, exports and imports run in bounded steps. The caller keeps the position between steps as a continuation token,
+//!   so no node has to remember it.
+//! - An export is no snapshot. Grains may change while it runs, and a table that has changed during its read is marked.
+//! - A write that fails may be partly done, and is safe to retry.
+//!
+//! For example, `milletctl data export` calls [`export()`] until the continuation token is empty, and writes JSON lines.
+//! [`import()`] groups such lines by grain, and sends each group to that grain's node.
+//!
+//! - Reads: `list` finds a type's grains, `table` reads rows, and `export` writes both as `line`s. `rows` shows one grain's
+//!   tables. `backup` exports without a cluster. `evidence` is what the dry run of a new build reads.
+//! - Writes: `import`, `replace` with its `difference`, `erase`, and the stored time of `expiry`.
+//! - `history` reads grains' earlier values, and finds their changes.
+//! - `work` exports and imports reminders and messages. `system` says what an export keeps of Millet's own types.
+//! - `node` routes writes to the grain's node, and has what programs call.
 
 mod backup;
 mod difference;

@@ -1,7 +1,23 @@
-//! Topics: stored messages in partitions, which each subscriber or reader goes through at its own pace.
+//! Topics: durable publish and subscribe. Each subscriber or reader goes through the messages at its own pace.
+//!
+//! A topic is a partitioned log, as in Kafka. A message's key chooses its partition. Each partition is a grain, which gives
+//! messages consecutive offsets and removes the oldest by size and age. Readers pull batches from an offset, and a group can
+//! store its cursor in the partition. A subscribing grain has its batches pushed by a feed: a further grain, which holds the
+//! cursor of one subscriber in one partition.
+//!
+//! Invariants:
+//!
+//! - Messages keep their order within a partition, but not across partitions. The number of partitions never changes.
+//! - A grain's publish is a send, so it is stored with the turn's commit or not at all.
+//! - A feed sends a batch and moves its cursor in one commit, so each message takes effect once (G9). It has one batch in
+//!   flight, so a slow subscriber only falls behind.
+//! - Retention does not wait for readers. A batch counts the messages that its reader has missed ([`Batch::missed`]).
+//!
+//! For example, a grain publishes a trade (`in_turn`). The partition appends it and wakes the feeds that had read everything
+//! (`partition/writing.rs`). Each feed takes the next batch and sends it to its subscriber's method (`partition/feed.rs`).
 //!
 //! - `topic`, `batch`: what users declare and get. `in_turn`, `handle`, `publisher`: for grains, programs, outside callers.
-//! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: joins concurrent ones.
+//! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: batches concurrent ones.
 //! - `partition`: the grain that appends, with a `feed` for each subscriber and a `keeper` that has old messages removed.
 //! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
 //! - `changes`: publishes for a type with history.

@@ -1,4 +1,20 @@
-//! Stores lines. A `batch` of them becomes a `piece` for each grain, whose holder makes a `plan` and writes it.
+//! Imports states and tables from the lines of an export, in steps of bounded size.
+//!
+//! Only a grain's own node may write its data. So each step cuts a `batch` of lines into one `piece` for each grain, and
+//! sends the pieces to their nodes concurrently. There a `plan` compares the piece with what is stored, and writes what
+//! differs.
+//!
+//! Invariants:
+//!
+//! - An import can be repeated: a state that has the file's value already is left as it is.
+//! - Without `overwrite`, a piece that conflicts with a stored value is not written, and neither are that grain's later
+//!   pieces.
+//! - A piece is one commit in each store that has commits. A table that takes several pieces counts as void until its last
+//!   one, so its grain never loads half of it.
+//! - The cluster's counters are not lowered without `rewind`, because a sequence would give out ids twice (H4).
+//!
+//! For example, an import of 1,000 players is interrupted after 600, and is started again. It counts those 600 as unchanged,
+//! and writes the other 400. A player whose state has changed in between is listed as kept.
 
 mod batch;
 pub(crate) mod piece;

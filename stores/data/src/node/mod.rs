@@ -1,7 +1,20 @@
-//! The data of grains in a running cluster.
+//! Routes operations on a grain's data to the node that may write it, in a running cluster.
 //!
-//! `requests` travel to a grain as its calls do. Its node answers them in `serve`, after a `check` against the grain's
-//! type, with one of the `jobs` that run under the grain's token. `ctx` and `pages` are what programs use.
+//! A write from outside must not race with the grain's turns. So a request travels as a call of a reserved method that
+//! every grain has. The directory routes it as any call, but it reaches this crate's handler instead of the grain's code.
+//! The handler has the runtime end the activation after its turn, and run a job before the next activation loads anything.
+//!
+//! Invariants:
+//!
+//! - A job writes under the grain's fencing token, so the store refuses late writes of earlier activations.
+//! - An import is compared with the store first, without the token. If it has nothing to write, it ends no activation. With
+//!   `overwrite` it always runs as a job, because an active grain may have unsaved changes.
+//!
+//! For example, an import sends its piece from `requests`. On the grain's node, `serve` receives it and has `check`
+//! compare it with what the grain declares. Then one of the `jobs` writes it.
+//!
+//! - `replace`, `rename`, `history`: further operations on the grain's node. `history_of`: asks for the last of these.
+//! - `ctx`, `pages`: what programs use. `names`: resolves the names and versions of their states.
 
 mod check;
 pub(crate) mod ctx;

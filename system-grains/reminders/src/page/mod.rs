@@ -1,5 +1,21 @@
-//! The grain `millet.Reminders`: stores one page, and makes its calls off its turns. A page waits within a turn only for
-//! its parent, so no two wait for each other. `calling` has one try of a reminder, and `alone` the permit of a suspected one.
+//! The grain `millet.Reminders`: stores one page of the trie, calls its due reminders, and wakes its children.
+//!
+//! `Table` is the stored part, and `Agenda` the schedule in memory. After each change, `run` starts the calls that are due
+//! and sets one timer for the next. The calls run off the turn, so a slow grain does not block the page.
+//!
+//! Invariants:
+//!
+//! - Within a turn a page waits only for its parent, so pages cannot deadlock.
+//! - A change is stored before it is answered, and the parent has agreed to its due time before it is stored.
+//! - That a call was answered is stored later (write-behind), so that many calls share one save. A crash before that save
+//!   repeats those calls.
+//!
+//! For example, a grain sets a reminder with `change`. The page answers `Below` if the reminder belongs further down, and
+//! the caller asks the next page of the path. Otherwise it calls its parent's `wake_by` if the time is earlier than
+//! agreed, saves, and answers `Done`.
+//!
+//! `calling` makes one attempt of a reminder. `alone` has the cluster-wide permit for one that is suspected of crashing
+//! nodes.
 
 mod alone;
 mod calling;

@@ -1,7 +1,23 @@
 //! What one page of reminders stores, and on which page a reminder lies. Pure.
 //!
-//! A page's key is a 1 followed by the first hexadecimal digits of its reminders' hashes. A page that has once been full
-//! takes no new reminders, so none is ever on two pages.
+//! The pages form a hash trie with a fan-out of 16. A page's key is a 1 followed by the first hexadecimal digits of its
+//! reminders' hashes. So a reminder with the hash `3a7…` lies on one page of this path:
+//!
+//! ```text
+//! 0x13 (a root) -> 0x13a -> 0x13a7 -> …
+//! ```
+//!
+//! The first six digits depend on the grain alone, so listing a grain's reminders usually reads one path.
+//!
+//! Invariants:
+//!
+//! - A page that has once been full takes no new reminders, and reminders never move. So none is ever on two pages, and no
+//!   change needs a commit over two of them.
+//! - A reminder that is set anew gets a higher series: the page's level stands above its counter, and the reminder can only
+//!   land on the same page or a lower one (R14).
+//! - A child's `wake_ms` is a lower bound for all that is due in or below it. It may be too early, which saves writes.
+//!
+//! `portable` is a reminder's form in an export.
 
 mod portable;
 

@@ -1,7 +1,21 @@
 //! The grain `millet.Topic`: one partition, under the key `TOPIC:NUMBER`. This file has its fields and its interface.
 //!
-//! It is hot, and no turn reads the store. It sends only to its keeper and to feeds that have asked for it, whose inboxes
-//! cannot fill. `writing` appends and removes, `reading` serves readers, and `tail` has the newest rows.
+//! All publishers of a partition pass through this grain, so its turns must be short. It is a hot grain: the next turn
+//! starts before the last commit is stored, and turns share commits (group commit). Messages are stored in rows that never
+//! change, and the newest rows are also in memory.
+//!
+//! Invariants:
+//!
+//! - No turn reads the store. Older rows are read off the turn, or by the feed or keeper that needs them.
+//! - The partition sends only to its keeper and to feeds that have asked for it, whose inboxes cannot fill. So no subscriber
+//!   can make a publish fail.
+//! - A group's cursor never moves back.
+//!
+//! For example, a feed calls `take` at the end of the log, and is listed as waiting. The next `append` has a send to that
+//! feed in its commit. The feed calls `take` again, and gets the message from memory.
+//!
+//! `writing` appends and wakes feeds, `reading` serves readers, and `tail` has the newest rows. `feed` is the grain with one
+//! subscriber's cursor. `keeper` is the grain that finds the rows to remove.
 
 pub(crate) mod feed;
 pub(crate) mod keeper;
