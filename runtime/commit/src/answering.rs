@@ -1,4 +1,4 @@
-//! Hands a request of another node to the feature that it is for.
+//! Dispatches a request from another node to the transaction, inbox or view code of an activation.
 
 use bytes::Bytes;
 use millet_core::{BoxFuture, Envelope, ErrorKind};

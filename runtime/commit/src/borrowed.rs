@@ -1,4 +1,8 @@
-//! A borrowed grain: runs turns that can be rolled back, and collects what they change.
+//! Exclusive access to a grain between two plain turns, for turns that can be rolled back.
+//!
+//! Transactions, messages and `#[once]` calls queue a job with `Active::borrow`. The runtime runs it ahead of the mailbox,
+//! with the grain. A job usually takes a snapshot (`begin`), runs methods, and then stages their changes or restores the
+//! snapshot.
 
 use std::task::Waker;
 
@@ -18,7 +22,7 @@ use crate::{
     state::{Job, Requests},
 };
 
-/// What borrowed work needs.
+/// What a job needs of its activation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Needs {
     /// It runs methods.
@@ -27,6 +31,7 @@ pub(crate) enum Needs {
     Lease,
 }
 
+/// An activation with its grain, for the time of one job.
 pub(crate) struct BorrowedGrain<'a> {
     pub(crate) active: Active,
     pub(crate) lent: &'a mut dyn Lent,
@@ -35,7 +40,7 @@ pub(crate) struct BorrowedGrain<'a> {
 }
 
 impl Active {
-    /// Puts work in line for the grain at once. The future gives its result, or why the activation has ended.
+    /// Queues work for the grain at once. The future gives its result, or why the activation has ended.
     pub(crate) fn borrow<T: Send + 'static>(
         &self,
         needs: Needs,

@@ -1,5 +1,8 @@
-//! An activation that was begun for its inbox has its lease, but creates its grain only when something needs it. So the try
-//! of a message is counted before any code of the program runs (T17), and forgetting answers activates no absent player.
+//! Lazy creation of a grain. An activation that starts for its inbox is *dormant*: it has its lease, but creates its grain
+//! only when something needs it.
+//!
+//! So a message's try is counted before any of the program's code runs (T17), and deleting expired answers runs no
+//! `activate`.
 
 use std::{
     future::poll_fn,
@@ -12,7 +15,7 @@ use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome};
 
 use crate::{Active, Cause, Finished, Lent, Try, errors::fail, fields::field::Visitor, state::Job};
 
-/// Between two looks at whether it has waited long enough.
+/// How often a dormant activation checks whether it may end.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps a dormant activation from ending.
@@ -87,7 +90,7 @@ impl Active {
     }
 }
 
-/// What a dormant activation lends.
+/// Stands in for the grain of a dormant activation.
 struct NoGrain<'a>(&'a Active);
 
 impl Lent for NoGrain<'_> {

@@ -1,4 +1,4 @@
-//! What this crate needs of a grain. The runtime implements it.
+//! The user's grain object, as the runtime lends it to this crate between two plain turns. The runtime implements it.
 
 use std::sync::Arc;
 

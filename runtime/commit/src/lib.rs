@@ -1,18 +1,36 @@
-//! What turns store. Every turn takes one path: it runs, its changes are staged, they are stored, and its outputs leave.
-//! Plain, hot, `#[once]`, message and transaction turns differ in when they wait and in whether they can be rolled back.
+//! Stores what turns change: states, tables, sends, transactions and the answers of `#[once]` methods.
 //!
-//! This crate knows an activation only as a [`Resident`], and calls methods in wire form. So it is compiled once.
+//! A grain keeps its state in memory, and a crash must neither lose an acknowledged change nor store half a turn. Every
+//! feature here rests on one operation of the store, the atomic commit. It checks a fencing token and a version for each
+//! state, and writes all or nothing. A send is a row in that commit, and so are a stored answer and a history entry. A
+//! transaction is one commit with the states of several grains.
 //!
-//! - `transaction` (G10), `inbox` and its `sweeps` (G9), `once` (G11). `answering` gives them other nodes' requests.
-//! - `recording` adds an entry of the grain's `history` to each commit (G13).
-//! - `watch`: what the crate `millet-views` needs of an activation.
-//! - `borrowed`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
-//! - `pipeline`: an activation's staged commits, and the outputs that wait for them. `sending` takes them from the node's
-//!   queue to the store. `storing`: one commit.
-//! - `active`, `state`: one activation. `lent`: its grain. `node`: what activations share.
-//! - `fields`: states and tables, the encoder of their changes, and the loop that retries requests to a store.
-//! - `tries`: a turn that may run again.
-//! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
+//! Every turn takes one path: it runs, its changes are encoded, they are stored, and its outputs leave. Turns differ in when
+//! they wait for the store, and in whether they can be rolled back. Start reading at `save`, which follows one save.
+//!
+//! | module | subject |
+//! |---|---|
+//! | `save`, `fields` | the path to the store (G8); states and tables, and how they are loaded |
+//! | `transaction` | two-phase locking with wait-die (G10) |
+//! | `inbox`, `sweeps`, `message` | sends, as a transactional outbox (G9) |
+//! | `once`, `tries` | idempotency keys (G11); request ids that stay the same in a retry |
+//! | `history`, `recording` | an undo log for each grain (G13) |
+//! | `rules` | the decisions of these features, as pure code |
+//! | `borrowed`, `dormancy` | exclusive access to a grain between turns; an activation without a grain |
+//! | `wire`, `answering` | requests between nodes, and their dispatch |
+//! | `state`, `node` | the data kept for one activation, and for one node |
+//! | `watch`, `upgrade`, `errors` | support for views; the probe for a store without commits; shared errors |
+//!
+//! The runtime depends on this crate, which sees an activation only through traits and calls methods in wire form. So it is
+//! compiled once, not for each grain type. Five names are views of that one activation:
+//!
+//! | name | what it gives |
+//! |---|---|
+//! | `fields::Owner` | its lease: fencing token, clock and exit check. That is enough to load and to save directly |
+//! | [`Resident`] | an `Owner`, plus its node, its type's options and its methods |
+//! | [`Active`] | a `Resident` with its [`Commits`]: the handle on which this crate's features are methods |
+//! | [`Lent`] | the user's grain object, while the runtime runs nothing else on it |
+//! | `BorrowedGrain` | an `Active` with its `Lent`: runs turns that can be rolled back |
 
 // The examples here are copies of compiled code, which tidy compares. `moved_rows test --doc` cannot build them alone.
 #![cfg(not(doctest))]

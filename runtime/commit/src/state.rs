@@ -64,7 +64,7 @@ pub(crate) struct State {
     values: Vec<(&'static str, (Version, u128))>,
     /// What the transaction that holds the grain does to it if it commits.
     pub(crate) on_commit: Vec<Box<dyn FnOnce() + Send>>,
-    /// `None` until it is opened, and while a loan has it.
+    /// `None` until it is opened, and while a `BorrowedGrain` has it.
     pub(crate) requests: Option<Box<Requests>>,
     /// Changes with each exclusive turn, while a view is watched.
     pub(crate) turns: Option<watch::Sender<()>>,
@@ -127,7 +127,7 @@ impl State {
     }
 }
 
-/// Runs when a commit has ended.
+/// An output behind the gate. It runs when its commit is stored or has failed.
 pub(crate) type Output = Box<dyn FnOnce(Result<(), &ErrorKind>) + Send>;
 
 #[derive(Default)]

@@ -1,8 +1,9 @@
-//! One try of a turn that may run again under the same id: that of a message, a reminder or a `#[once]` method, and every
-//! turn that they lead to.
+//! One try of a turn that may run again under the same request id: that of a message, a reminder or a `#[once]` method, and
+//! every turn that they lead to. Messages and reminders are called *stored work*.
 //!
-//! It gives the turn's calls their ids (T14), and notes why they have failed (T16). It belongs to the turn's future, so it
-//! also covers references that are kept in fields.
+//! A retry repeats the turn's calls, and their callees must recognise the duplicates. So a [`Try`] derives each call's id
+//! from the turn's id (T14). It also records why calls have failed, so that an outage does not count against the message
+//! (T16). It belongs to the turn's future, so it also covers references that are kept in fields.
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
@@ -40,7 +41,7 @@ pub struct Try {
     last_calls: Option<Arc<LastCalls>>,
 }
 
-/// Has the try that was running before.
+/// Restores the previously running try when it is dropped.
 pub struct EnteredTry(Option<Arc<Try>>);
 
 impl Drop for EnteredTry {

@@ -1,4 +1,8 @@
-//! Decides which states of an activation are saved, and when. `millet_commit::fields` sends them to their stores.
+//! Decides when an activation's states are saved, and by which path. `millet_commit::save` explains the paths.
+//!
+//! Write-through states are saved at the end of their turn (`end_turn`). Write-behind states are saved by a timer, and when
+//! the activation ends in good order (`flush`). A turn's save is queued if the turn has sent messages, or if its type is
+//! hot or has history. Otherwise it is direct.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! What a node's queue of commits holds, behind one mutex. `pipeline` and `transaction` fill it, and `sending` empties it.
+//! A node's commit queue, behind one mutex. `save/queued.rs` and `transaction/handing.rs` fill it, and
+//! `save/queue_driver.rs` empties it. Its rules are in `rules/queue.rs`.
 
 use std::{
     cmp::Ordering,
@@ -61,7 +62,7 @@ pub(crate) struct QueuePosition {
     pub(crate) depth: usize,
 }
 
-/// The end of a transaction's commit.
+/// The outcome of a transaction's commit in a queue.
 pub(crate) struct CommitOutcome {
     pub(crate) handed: Handed,
     /// The released activations have passed the exit check (R12). They may end in order at any time after it.

@@ -1,4 +1,4 @@
-//! What this crate needs of an activation. The runtime implements it.
+//! An activation as this crate sees it: its node, its type's options and its methods. The runtime implements it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,7 +35,7 @@ pub trait Resident: Owner {
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind>;
     /// Has [`Active::serve`](crate::Active::serve) called once, ahead of the mailbox, unless the activation ends first.
     fn lend(self: Arc<Self>);
-    /// A transaction waits for the grain, and may close a ring of calls.
+    /// A transaction waits for the grain, and may close a cycle of calls.
     fn watch_for_rings(self: Arc<Self>);
     /// Memory and store may differ. The activation saves nothing more, and ends.
     fn end(self: Arc<Self>, why: &ErrorKind);

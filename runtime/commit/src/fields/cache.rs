@@ -1,4 +1,5 @@
-//! The stored rows that a paged table has used lately, as JSON. It also remembers keys that have no row.
+//! A paged table's cache of stored rows, as JSON: an approximate LRU of two generations. It also caches that a key is
+//! absent.
 
 use std::collections::BTreeMap;
 

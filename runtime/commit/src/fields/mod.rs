@@ -1,15 +1,36 @@
-//! A grain's tables, and how its tables and states are loaded and saved. It knows an activation only as an [`Owner`].
+//! A grain's stored fields, which are its states and tables: their form in memory and in the store, and how they are loaded.
 //!
-//! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s.
-//! - `paging`: what a paged one knows without a read: its `cache`, its `staged_rows` rows, and a `filter` that `scanning` fills.
-//! - `loading`: all of a grain's stored fields, at its activation.
-//! - `staging`: encodes a turn's changes, for every kind of turn. `undo` rolls them back. `saving` stores them at once;
-//!   the `pipeline` and transactions store them later.
-//! - `versions`: upgrades of stored values. `moves`, with `departures`, `moved_rows` and `pairing`: unknown fields follow their
-//!   row. `drops` counts those that do not.
-//! - `purging`: removes the rows of a large table after it was cleared.
-//! - `reading`, `writing`: requests to a store, the loop that retries them, and what a failure means.
-//! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
+//! A state is one JSON value, so each save writes all of it. A table stores its rows one by one, so a save costs only what
+//! has changed. In the store, a table is a state whose value is a header with the row count, plus ordered rows. One version
+//! covers header and rows, so a table is fenced and checked like any state.
+//!
+//! A [`Table`] is loaded whole with its activation. A [`PagedTable`] reads rows on demand. Both are typed views of
+//! `rows.rs`, which keeps the before-image of each row that a turn touches. That gives both the rows to write and the
+//! rollback.
+//!
+//! For example, `get` on a paged table takes the first answer from:
+//!
+//! 1. the rows that this turn has touched (`rows.rs`);
+//! 2. a Bloom filter of the keys, if the table has one (`filter.rs`, filled by `scanning.rs`);
+//! 3. the cache (`cache.rs`), or the rows of commits that are staged and not yet stored (`staged_rows.rs`);
+//! 4. the store (`reading.rs`).
+//!
+//! Invariants:
+//!
+//! - Reads see the turn's own changes, and those of every staged commit (Q11).
+//! - A page from the store counts only at a version that this activation has loaded, saved or staged. Another version means
+//!   another writer, and ends the activation.
+//! - If a change of a table fails, nothing of its turn is stored (G8).
+//! - JSON fields that only another build knows survive a save. Where they cannot, the loss is counted and logged (G12).
+//!
+//! | files | subject |
+//! |---|---|
+//! | `field`, `slots`, `stored`, `versions` | a type-erased field; its name and store; its JSON; upgrades |
+//! | `whole`, `paged`, `paging`, `key` | the two public tables; a paged table's read state; order-preserving keys |
+//! | `owner`, `loading`, `retry` | the activation's lease; the load at its start; the retry loop of requests to a store |
+//! | `moves`, `departures`, `moved_rows`, `pairing`, `drops` | unknown JSON fields of rows that move |
+//!
+//! [`save`](crate::save) writes the fields.
 
 mod cache;
 mod departures;

@@ -1,5 +1,7 @@
-//! The rows with an `id` that a transaction has removed. They travel with its calls and answers, so that a row which
-//! another grain inserts keeps the fields that one of the two builds does not know. `moves` decides which row is which.
+//! The rows with an `id` that a transaction has removed, and that another of its grains may insert.
+//!
+//! They travel with the transaction's calls and replies. So a row that moves between grains keeps the fields that one of
+//! the two builds does not know. `moves` matches inserted rows with these.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::drops::Drops;
 
-/// A turn adds no rows beyond so many, or so many bytes: each call of the transaction repeats them.
+/// The limits beyond which a turn adds no rows: each call of the transaction carries them all.
 const ROWS: usize = 256;
 const BYTES: usize = 64 * 1024;
 
@@ -59,7 +61,7 @@ pub(crate) struct Contents {
 }
 
 impl MovedRows {
-    /// That of the joined turn which is running.
+    /// The moved rows of the joined turn that is running.
     pub(crate) fn current() -> Option<Arc<Self>> {
         MOVED_ROWS.try_with(Arc::clone).ok()
     }

@@ -1,7 +1,7 @@
-//! Lets unknown fields follow a row to another key, another table of its grain, or another grain of its transaction.
+//! Preserves a row's unknown JSON fields when it moves to another key, another table, or another grain of its transaction.
 //!
-//! A value in Rust has no room for them. So before a turn is encoded, each inserted row is compared with the removed ones
-//! (`pairing`), and gets the stored JSON of the one that it was. `rows` then saves it like a row that was changed in place.
+//! A Rust value has no room for them. So before a turn is encoded, each inserted row is matched with the removed ones
+//! (`pairing`), and gets the stored JSON of its match. `rows` then saves it like a row that was changed in place.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -1,4 +1,5 @@
-//! What loading and saving need of an activation. Through `dyn`, so that they are compiled once for all grain types.
+//! An activation as the holder of its grain's lease, which is all that loads and direct saves need. It is used through
+//! `dyn`, so that they are compiled once for all grain types.
 
 use std::{sync::Arc, time::Duration};
 

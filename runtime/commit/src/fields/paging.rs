@@ -1,4 +1,4 @@
-//! What only a paged table has: its way to the store, and all that it knows without a read.
+//! The read state of a paged table: its activation, and the filter, cache and staged rows that answer without the store.
 
 use std::sync::Weak;
 

@@ -1,4 +1,4 @@
-//! Decides which inserted row is which removed one. Pure.
+//! Matches the rows that a turn has inserted with those that it has removed, to find the rows that have moved. Pure.
 //!
 //! An overwritten row stays the same one unless something shows otherwise. Only a row with an `id` is found under
 //! another key: equal values alone are often chance.

@@ -8,10 +8,10 @@ use millet_core::{BootTime, store::StoreError, wait::Backoff};
 use super::{owner::Owner, stored::panic_message};
 use crate::{rules::fault::Fault, tries::Try};
 
-/// While a store is unavailable. A failover of the built-in store takes up to 2.5 s.
+/// The backoff while a store is unavailable. A failover of the built-in store takes up to 2.5 s.
 const BACKOFF: Backoff = Backoff::from_millis(20, 500);
 
-/// Asks a store until it answers, or fails with an error that may not pass, or `until` is near.
+/// Retries a request while its error `is_transient`, the lease lasts, and the next try would begin before `until`.
 pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
     owner: &dyn Owner,
     until: BootTime,
@@ -32,7 +32,7 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
     }
 }
 
-/// Whether a request that is safe to repeat should be.
+/// Whether an idempotent request should be retried after this error.
 pub(crate) fn is_outage(error: &StoreError) -> bool {
     matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_))
 }

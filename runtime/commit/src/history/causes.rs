@@ -1,4 +1,4 @@
-//! The turns whose changes are not in an entry yet, by the states that they have touched. Pure.
+//! Tracks which turns have touched each state since its last history entry, so that the next entry can name them. Pure.
 
 use millet_core::{Chain, store::Part};
 

@@ -1,4 +1,4 @@
-//! What an activation keeps for its history.
+//! An activation's in-memory state for its history: the recorder, and the causes of changes that have no entry yet.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,11 +1,28 @@
-//! The history of a grain (G13): the table `millet.history`, which gets a row in each commit that changes the grain.
+//! A grain's history (G13): an undo log, which shows who changed what, and can restore an earlier state.
 //!
-//! - `journal`: what an activation keeps.
-//! - `recorder`: makes that part of a commit, and removes old entries. `reading`: what it and readers ask a store.
-//! - `causes`: the turns whose changes are not in an entry yet. `published`: an entry as a topic gets it.
-//! - `entry`: the stored rows. `patch`: a value as pieces of the one that has replaced it.
+//! The store keeps only the current value of each state. For a type with history, a commit that changes a grain also
+//! appends an [`Entry`] to the grain's table `millet.history`. The entry names the turns that caused the change, and has a
+//! reverse delta for each state and row: a patch that turns the new value into the old one. A reader starts from the
+//! current value, and applies the patches from the newest entry back.
 //!
-//! The crate's `recording` connects this to an activation. The crate `millet-data` reads the table.
+//! ```text
+//! old value   {"name":"sword","level":9}
+//! new value   {"name":"sword","level":10}
+//! patch       [[0,24],"9}"]                  copy 24 bytes of the new value, then append this text
+//! ```
+//!
+//! Invariants:
+//!
+//! - An entry is in the commit that it describes, also for an operator's write (H1).
+//! - A patch carries a hash of the value that it applies to, and is refused for another value.
+//! - A change that cannot be undone is recorded as a *gap*: one that is too large, or one by a build without history. The
+//!   [`Head`] has each state's version, which reveals the latter (H3).
+//! - The history is bounded in time and in bytes (H2). Secret states have none (H6).
+//!
+//! `entry.rs` has the stored rows, and `patch.rs` the delta encoding. `recorder.rs` builds the history's part of a commit,
+//! from the turns in `causes.rs` and the old values from `reading.rs`. `published.rs` is an entry as a topic gets it.
+//! `journal.rs` is the state of one activation, to which the crate's `recording` connects all this. The crate `millet-data`
+//! reads the table.
 
 pub(crate) mod causes;
 pub(crate) mod entry;

@@ -1,4 +1,4 @@
-//! Describes an old text by the new one: which ranges to copy, and what stood between them. Pure.
+//! Delta encoding: describes an old text as ranges to copy from the new one, and literal text between them. Pure.
 //!
 //! It compares bytes, and parses nothing. Moved blocks are found as in rsync, by an index of the new text.
 

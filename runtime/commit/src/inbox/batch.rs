@@ -1,4 +1,4 @@
-//! Runs the messages of one pass. Plain ones share commits. One for a `#[transaction]` method has its own.
+//! Runs the messages of one pass. Plain messages share commits. A retry or a `#[transaction]` method gets its own.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use crate::{
     state::InboxProgress,
 };
 
-/// After so much time with messages, the grain's callers have a turn.
+/// After this much time with messages, the grain's callers have a turn.
 const BATCH_TIME: Duration = Duration::from_millis(20);
 /// A sent transaction that takes longer waits for another grain. Other senders' messages go on meanwhile.
 const SLOW: Duration = Duration::from_secs(1);

@@ -1,5 +1,7 @@
-//! Keeps a message from ending one node after another (T17). One that is found after a death has its try stored before it
-//! runs. After another death it runs alone on its node, and so does its grain's activation, until one of them is parked.
+//! Drives poison-message detection (T17): stores a suspect's try before it runs, and isolates messages that have deaths.
+//!
+//! `rules/deaths.rs` explains the counts. Activating the grain may be what crashes, so that step is isolated and counted
+//! apart.
 
 use std::{pin::pin, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! Works an inbox off. An activation that was woken answers for its inbox: if it ends early, its node wakes the next one.
+//! The task that processes an inbox, one pass for each wake. If a pass is interrupted, the node wakes the grain again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use super::{search::Search, work::Work};
 use crate::{Active, InboxUser, borrowed::Needs, node::waking::HORIZON, state::Driver};
 
-/// Before the wake that follows an interrupted pass.
+/// The pause before the wake that follows an interrupted pass.
 const PAUSE_MS: u64 = 200;
-/// So long beyond a message's time a dormant activation waits for its wake.
+/// How long beyond a message's time a dormant activation waits for its wake.
 const LINGER: Duration = Duration::from_secs(15);
 
 impl Active {

@@ -1,6 +1,26 @@
-//! Sends (G9). The sender's commit adds a message to the receiver's inbox, and its node wakes the receiver. The receiver's
-//! `driver` makes passes over the inbox. `search` finds the `work` of one, and `counting` counts its tries after a death.
-//! `batch` runs messages, and removes each in the commit that stores its effect. `orders` are an operator's.
+//! Sends (G9): stored one-way calls that take effect exactly once.
+//!
+//! A grain that saves its state and then calls another can crash between the two. A send closes that gap as a transactional
+//! outbox does: the message is a row in the sender's own commit. Both grains share a store, so the row goes straight into
+//! the receiver's inbox, and no relay is needed. The receiver deletes it in the commit that stores its effect. A message's
+//! turn may run more than once, but only one run is committed.
+//!
+//! For example, a shop sends `deliver` to a player:
+//!
+//! 1. [`Active::send`] adds the message to the shop's turn, whose commit inserts it.
+//! 2. The shop's node wakes the player (`node/waking.rs`). If that wake is lost, a [sweep](crate::sweeps) finds the inbox.
+//! 3. `driver.rs` fences earlier readers of the inbox, and starts a *pass*. `search.rs` reads the messages that are due.
+//! 4. `work.rs` picks the next one, by `rules/plan.rs`. After a node has died, `counting.rs` first stores that it is tried.
+//! 5. `batch.rs` runs `deliver`, and stages its changes with the message's removal. Consecutive messages share commits.
+//!
+//! Invariants:
+//!
+//! - A message is removed in the commit that stores its effect (T10).
+//! - Messages of one sender to one receiver run in order, unless they have a time. Every pass reads from the inbox's start,
+//!   because a cursor would skip a row whose commit was slow (T10).
+//! - A turn that fails is rolled back and retried with backoff. It blocks only its own sender's later messages. After its
+//!   last try the message is *parked*: it becomes a dead letter, which an operator retries or drops (`orders.rs`, T12).
+//! - An outage or a full inbox delays a message, and uses none of its tries (T16).
 
 mod batch;
 mod counting;

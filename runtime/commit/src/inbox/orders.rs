@@ -1,4 +1,4 @@
-//! An operator retries or drops messages. Only the receiver's activation may take them, so the order goes there.
+//! Operators' commands to retry or drop messages. Only the receiver's activation may remove one, so the command runs there.
 
 use bytes::Bytes;
 use millet_core::{CallError, ErrorKind, GrainId, PlatformError, limits, store::Outgoing};

@@ -1,5 +1,7 @@
-//! Finds the messages of a pass. Mostly one read has all that are due. Otherwise those with a time and those without are
-//! searched apart, each up to the first page that has a message to run. So no sender holds up another.
+//! Reads the messages for one pass. Usually a single read returns all that are due.
+//!
+//! Otherwise timed and immediate messages are searched apart, each up to the first page with a message that can run. So a
+//! blocked sender's backlog does not block other senders.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! The messages of one pass: which runs next on this host, and what is remembered of those that fail.
+//! The state of one pass: picks the next message that this build can run, and records failures for the next pass.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -33,7 +33,7 @@ pub(super) struct Entry {
     pub(super) message: Message,
 }
 
-/// A message that does not stay.
+/// A message that this pass runs or parks.
 pub(super) struct Next {
     pub(super) entry: Entry,
     pub(super) step: Step,
@@ -46,7 +46,7 @@ pub(super) struct Next {
 pub(super) struct Work {
     pub(super) pass: Pass,
     pub(super) left: VecDeque<Entry>,
-    /// Whether any message has not stayed.
+    /// Whether it has run or parked any message.
     pub(super) has_tried: bool,
     /// A message waits for a host of this version.
     version: Option<u32>,

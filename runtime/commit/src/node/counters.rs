@@ -20,7 +20,7 @@ pub enum Counter {
     Aborted,
     /// Those whose outcome is unknown.
     InDoubt,
-    /// Attempts that were taken back and repeated.
+    /// Attempts that were rolled back and retried.
     Repeated,
     /// Requests with an id that got a stored answer.
     Replayed,

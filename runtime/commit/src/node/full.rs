@@ -1,4 +1,5 @@
-//! Remembers inboxes that have stayed full. A send to one fails in its turn, which costs less than a refused commit.
+//! Backpressure: remembers inboxes that have stayed full. A send to one fails in its turn, which costs less than a refused
+//! commit.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering},
@@ -12,13 +13,13 @@ use millet_core::{
 
 use super::Node;
 
-/// Between two looks at a full inbox.
+/// How often a full inbox is read again.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// After so many, a commit tries again: messages other than the first may have left.
+/// After this many reads, a commit tries again: messages other than the first may have left.
 const MAX_POLLS: usize = 60;
 /// The inboxes that a node remembers.
 const INBOXES: usize = 256;
-/// So long after its last refusal for lack of room, the store itself counts as full.
+/// For this long after its last refusal for lack of room, the store itself counts as full.
 const STORE_FULL: Duration = Duration::from_secs(10);
 
 impl Node {

@@ -43,7 +43,7 @@ pub struct Node {
     full: Mutex<BTreeSet<(GrainId, Budget)>>,
     /// Until this [`BootTime`](millet_core::BootTime), the store counts as full.
     store_full_until: AtomicU64,
-    /// Not with their activations, which a failure may end.
+    /// The failed messages of each inbox. They are kept on the node, because a failure may end the activation.
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
     last_calls: Arc<LastCalls>,
     /// What players have added to the stored answers of this node's grains.
@@ -102,7 +102,7 @@ impl Node {
         })
     }
 
-    /// Waits until no other work on this node runs alone, which work does that was under way in repeated deaths (T17).
+    /// The permit to run a suspected poison message or reminder. A node runs one at a time (T17).
     ///
     /// Cancel safety: may be dropped at any time.
     pub async fn alone(&self) -> tokio::sync::OwnedMutexGuard<()> {

@@ -1,5 +1,5 @@
-//! Removes expired answers. While the table has rows, one timed message to the grain itself is under way. It begins a
-//! round, which goes through the table with one message for each page. It needs no grain.
+//! Deletes expired answers. While the table has rows, the grain's inbox has one timed message from the grain itself. That
+//! starts a *round*, which scans the table with one message for each page. A dormant activation can do this.
 //!
 //! The answer to a message's call stays for as long as that message is stored: it may still be retried (T14).
 

@@ -1,4 +1,5 @@
-//! Counts the answers of each player: in the grain's table, and on the node for players who spread them over many grains.
+//! Enforces each player's quota of stored answers (`rules/allowance.rs`). Usage is counted in the grain's table, and also
+//! on the node, for players who spread their requests over many grains.
 
 use std::time::Duration;
 

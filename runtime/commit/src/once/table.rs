@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub(crate) const SLOT: &str = "millet.requests";
-/// Retries are rare, and come soon.
+/// The cache is small, because retries are rare and come soon.
 const CACHE_BYTES: usize = 4096;
 /// Millet's own rows are below this key. Every new request reads some of them.
 const FIRST_ANSWER: RequestKey = (1, String::new());

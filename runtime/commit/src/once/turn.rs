@@ -1,4 +1,5 @@
-//! The turn of a borrowed grain. If its method is `#[once]`, it gets the stored answer, or stores its own.
+//! Runs one turn on a borrowed grain, for a `#[once]` call, a message or a transaction. If the method is `#[once]`, it
+//! replays the stored answer, or adds the new answer to the turn's changes.
 
 use std::sync::Arc;
 
@@ -23,10 +24,10 @@ use crate::{
     wire::{Returned, decode, encode},
 };
 
-/// An argument that names a request. In Base64 it fits into a row's key.
+/// The most bytes of an idempotency key. In Base64 it fits into a row's key.
 const ID_BYTES: usize = 512;
 
-/// What a method's own error means.
+/// How a turn treats an error that its method returns.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnRefusal {
     /// It is an answer like any other.

@@ -1,7 +1,7 @@
-//! Bounds the answers that one player makes the store keep. No answer is forgotten early: new requests are refused. Pure.
+//! A player's quota of stored `#[once]` answers, in bytes for a fixed window. Pure.
 //!
-//! A period begins with the player's first request, and lasts as long as an answer is kept. So the store has the answers
-//! of two periods at most.
+//! Over the quota, new requests are refused; no answer is deleted early. A period begins with the player's first request,
+//! and lasts as long as an answer is kept. So the store has the answers of two periods at most.
 
 use std::collections::BTreeMap;
 

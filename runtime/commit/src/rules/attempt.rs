@@ -1,4 +1,4 @@
-//! The names of transactions and of their attempts, and how an attempt ends.
+//! The ids of transactions and of their attempts, and the verdict that ends an attempt.
 
 use millet_core::{SessionId, sabotage};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// The next try, at this time. It keeps its timestamp, so that it becomes the oldest and gives way to nobody (T8).
+    /// The next try, at this time. It keeps its timestamp, so that it becomes the oldest and wins every conflict (T8).
     #[must_use]
     pub fn next(mut self, now_ms: u64) -> Self {
         sabotage!(T8Age, self.timestamp.wall_ms = now_ms);

@@ -1,17 +1,37 @@
-//! How many deaths of nodes each message of an inbox was under way in (T17). Pure.
+//! Poison-message detection: counts the node crashes during each message's delivery (T17). Pure.
 //!
-//! The counts are the value of the state `millet.inbox`, so the commit that takes a message removes its count. A message's
-//! first try is not counted: only one that is found after a death is, before it runs.
+//! A message whose turn kills the process never returns an error, so it uses up no tries. It stays in the inbox, and would
+//! kill each node that takes its grain over. The known cure is a delivery count that is stored before the message runs.
+//! That costs a write, so it is paid only after a *death*: the crash of a node.
+//!
+//! 1. The first try of a message stores nothing.
+//! 2. A message that was ready before the last death is a suspect ([`is_suspect`]). Before it runs, a commit marks it as
+//!    running in this session ([`Counts::running`]). Up to [`AT_ONCE`] suspects run together.
+//! 3. The next activation finds the marks. If a node has died since, each marked message gets a death
+//!    ([`Counts::taken_over`]).
+//! 4. A message with a death runs alone: its node runs no other such work meanwhile. That separates it from harmless
+//!    messages which only shared its crash.
+//! 5. At [`PARKED_AT`] deaths the message is parked, without running again.
+//!
+//! A message can also kill another node, through a call. So a try that has lost a call puts one more death at stake.
+//!
+//! Invariants:
+//!
+//! - A suspect's mark is stored before the message's turn runs.
+//! - The counts are the value of the state `millet.inbox`, so the commit that removes a message also removes its count.
+//! - Counts that cannot be read are taken as empty. They never block an inbox.
+//!
+//! `inbox/counting.rs` stores the counts, and `rules/plan.rs` parks by them.
 
 use bytes::Bytes;
 use millet_core::{SessionId, store::MessageId};
 use serde::{Deserialize, Serialize};
 
-/// With so many counted deaths a message is parked. Up to two more came in its first try, before any count.
+/// The count of deaths at which a message is parked. Its first try, which is not counted, may have caused two more.
 pub const PARKED_AT: u32 = 4;
-/// The counted messages that run together. If their node dies, each must run alone, with two commits.
+/// The most suspects that run together. If their node dies, each must run alone, with two commits.
 pub const AT_ONCE: usize = 128;
-/// Counts the activation that messages need, apart from them. No message has this id.
+/// The id under which deaths during the activation of the grain are counted. No message has it.
 pub const ACTIVATION: MessageId = MessageId { due_ms: u64::MAX, number: 0 };
 /// A sender's clock that is further ahead says nothing of when the message was stored.
 const SKEW_MS: u64 = 1000;

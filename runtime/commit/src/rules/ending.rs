@@ -22,9 +22,9 @@ pub fn verdict(stored: &Result<(), StoreError>, has_changes: bool) -> Verdict {
 pub enum Ending {
     /// Counts them as stored.
     Keep,
-    /// Takes them back.
+    /// Rolls them back.
     Restore,
-    /// Takes them back, and asks the store whether its token and versions still hold.
+    /// Rolls them back, and asks the store whether its token and versions still hold.
     RestoreAndCheck,
     /// Ends its activation.
     End {

@@ -1,17 +1,18 @@
-//! When a grain puts off the deaths of wait-die (T8). Pure.
+//! Decides when a busy grain suspends wait-die, and lets younger attempts wait (T8). Pure.
 //!
-//! Each buyer holds its own grain and is younger than the shop's holder, so each would run twice. Yet a line that moves
-//! is in no ring. So a grain that passes from holder to holder lets younger attempts wait, and judges them when it stalls.
-//! A ring then costs one stall. The grain must earn each one with many holders, which bounds their share of its time.
+//! Take a shop with many buyers. Each buyer holds its own grain and is younger than the shop's holder, so under wait-die
+//! each would abort once. Yet a queue that moves is not deadlocked. So a grain that passes from holder to holder lets
+//! younger attempts wait, and applies wait-die only when the queue stalls. A deadlock then costs one stall. Each holder
+//! earns the grain one credit and a stall costs many, which bounds the share of time lost to stalls.
 
-/// So many holders earn the grace.
+/// The credit from which younger attempts may wait.
 const NEEDED: i32 = 32;
-/// So many holders make up for a stall.
+/// The credit that a stall costs.
 const STALL: i32 = 256;
-/// What a grain can save up.
+/// The most credit that a grain can have.
 const MOST: i32 = 4 * STALL;
 
-/// What a grain has earned so far.
+/// A grain's credit.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Grace {
     credit: i32,
@@ -25,7 +26,7 @@ impl Grace {
         self.credit >= NEEDED
     }
 
-    /// Changes whenever the line moves.
+    /// Changes whenever the lock's queue moves.
     pub(crate) fn progress(self) -> u32 {
         self.progress
     }
@@ -39,7 +40,7 @@ impl Grace {
         self.credit -= STALL;
     }
 
-    /// The grain has called another, which makes rings likely.
+    /// The grain has called another, which makes deadlocks likely.
     pub(crate) fn note_call(&mut self) {
         self.credit = self.credit.min(0);
     }

@@ -1,4 +1,7 @@
-//! The changes of consecutive turns and transactions, merged into one commit (Q4). Pure.
+//! Group commit: merges the changes of consecutive turns and transactions into one commit (Q4). Pure.
+//!
+//! A merged state has the version that the first change builds on, and the last value. So its version rises by one, however
+//! many turns share the commit. Only parts of the same activation are merged.
 
 use millet_core::{
     limits, sabotage,

@@ -1,15 +1,31 @@
-//! Which transactions hold a grain, and which may wait for it (T7, T8, Q10). Pure.
+//! A grain's reader-writer lock for transactions, with wait-die deadlock prevention (T7, T8, Q10). Pure.
 //!
-//! Wait-die (Rosenkrantz, Stearns and Lewis, 1978): an attempt that holds other grains waits only for younger ones, so no
-//! ring can form. One that holds nothing is in nobody's way, and may always wait. Readers hold the grain together, but
-//! their calls run one at a time.
+//! Two transactions that lock two grains in opposite order would wait for each other for ever. Wait-die (Rosenkrantz,
+//! Stearns and Lewis, 1978) orders them by timestamp: an older attempt may wait for a younger holder, and a younger one
+//! *dies*, which means that it aborts and retries. All waits then point from old to young, so they form no cycle. A retry
+//! keeps its timestamp, and so becomes the oldest in the end.
+//!
+//! ```text
+//! the older holds A, and asks for B      it waits
+//! the younger holds B, and asks for A    it dies, and releases B; the older goes on
+//! ```
+//!
+//! There are two exceptions. An attempt that holds no other grain blocks nobody, and may always wait. And a busy grain may
+//! let younger attempts wait for as long as its queue moves (`rules/grace.rs`).
+//!
+//! Invariants:
+//!
+//! - The holders are one writer, or up to `READERS` readers. Even the calls of readers run one at a time.
+//! - No call waits for a free grain.
+//! - A free grain goes to the oldest waiter. Wait-die is applied to the other waiters again whenever a holder is added.
+//! - A reader does not overtake an older writer that waits (Q10).
 
 use millet_core::sabotage;
 use serde::{Deserialize, Serialize};
 
 use super::{Attempt, Verdict};
 
-/// So many readers share a grain. Further ones wait.
+/// The most readers that share a grain. Further ones wait.
 const READERS: usize = 1024;
 
 /// The lock of one grain, with the calls `C` that wait for it.
@@ -54,7 +70,7 @@ struct Waiter<C> {
     call: C,
 }
 
-/// What becomes of a call.
+/// The result of asking for the lock.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Asked<C> {
     /// The grain was free, and its attempt holds it now.
@@ -178,8 +194,8 @@ impl<C> Lock<C> {
         self.apply_wait_die()
     }
 
-    /// Lets attempts wait for older ones, until the grain is free or calls another. A ring may form then, so those who
-    /// wait must watch for a stall.
+    /// Lets attempts wait for older ones, until the grain is free or calls another. A deadlock may form then, so
+    /// waiters must watch for a stall.
     pub(crate) fn give_grace(&mut self) {
         self.has_grace = true;
     }
@@ -231,7 +247,7 @@ impl<C> Lock<C> {
         dead
     }
 
-    /// Takes a call back, unless it has begun. The held grain may have a next step then.
+    /// Withdraws a call, unless it has begun. The held grain may have a next step then.
     pub fn withdraw(&mut self, is_meant: impl Fn(&C) -> bool) -> Option<C> {
         self.remove(|waiter| is_meant(&waiter.call)).pop()
     }
@@ -279,6 +295,7 @@ impl<C> Lock<C> {
         None
     }
 
+    /// Removes the waiters that may no longer wait, and returns their calls.
     fn apply_wait_die(&mut self) -> Vec<C> {
         let dead = self
             .waiting
@@ -296,7 +313,7 @@ impl<C> Waiter<C> {
         let shares = self.is_holder && self.access == Access::Read;
         // A holder with a verdict waits for nobody, unless its call still runs.
         let undecided = holders.iter().take_while(|_| !shares).filter(|holder| holder.verdict.is_none());
-        // Two readers that both want to write are a ring for certain.
+        // Two readers that both want to write are a certain deadlock.
         let has_grace = has_grace && !self.is_holder;
         undecided
             .map(|holder| holder.attempt)

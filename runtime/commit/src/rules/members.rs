@@ -1,4 +1,4 @@
-//! The grains that an attempt has met, with their changes, and why it may not commit (T3 to T5). Pure.
+//! The participants of an attempt: the grains that it holds, their changes, and any reason to abort (T3 to T5). Pure.
 
 use millet_core::{Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage, store::Part};
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub struct Standing {
     pub is_ahead: bool,
     /// That queue may free the grain. A reader of stored data stays held, so that it joins no line.
     pub is_offered: bool,
-    /// How much waits for the grain, if the attempt has it alone.
+    /// How much work waits for the grain, if the attempt has it alone.
     pub contention: u32,
 }
 
@@ -66,7 +66,7 @@ pub enum Abort {
 }
 
 impl Abort {
-    /// What a failed call means.
+    /// Classifies a failed call.
     pub fn of(error: &PlatformError) -> Self {
         let (kind, grain) = error.clone().into_parts();
         let is_transient = match kind {
@@ -80,7 +80,7 @@ impl Abort {
         if is_transient { Self::Retryable(why) } else { Self::Final(why) }
     }
 
-    /// What the caller hears.
+    /// The error for the caller.
     pub fn error(&self) -> ErrorKind {
         let why = match self {
             Self::Conflict(grain) => Fault::Blocked.named_in(format!("{grain} is busy")),

@@ -1,10 +1,11 @@
-//! The decisions, without clock, store or task. The models of `testkit/model` run these.
+//! The decisions of this crate, as pure code without clock, store or task. The models of `testkit/model` run this same code.
 //!
-//! - Transactions: `attempt`, `lock` and `grace` (who waits, who gives way), `members` (what an attempt has met),
-//!   `ending`.
-//! - Inboxes: `plan` (what runs, waits or is parked), `fault`, `deaths`.
-//! - Turns that run again: `ids`, `retry`, `allowance`.
-//! - Staged commits: `queue` (their order, and what a failure takes along), `group` (merging), `route` (which queue).
+//! | subject | modules |
+//! |---|---|
+//! | transactions | `attempt` (ids, verdicts), `lock` and `grace` (wait-die), `members` (participants), `ending` (outcomes) |
+//! | inboxes | `plan` (order, retries, dead letters), `fault` (the cause of a failure), `deaths` (poison messages) |
+//! | retried turns | `ids` (stable request ids), `retry` (what a call carries), `allowance` (a quota of stored answers) |
+//! | queued saves | `queue` (order and failures), `group` (merging), `route` (which queue takes a transaction) |
 
 pub mod allowance;
 mod attempt;

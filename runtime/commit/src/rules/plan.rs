@@ -1,6 +1,6 @@
-//! Which messages of an inbox run, wait or are parked (T10, T12, T16). Pure.
+//! Schedules an inbox's messages: order for each sender, retries with backoff, and dead letters (T10, T12, T16). Pure.
 //!
-//! A pass takes one page. Before it takes any but the first, it reads the inbox from the start again: a slow commit may
+//! A pass takes one page. Before it takes any page but the first, it reads the inbox from the start again: a slow commit may
 //! have added a message there, which its sender's next one must not overtake.
 
 use std::{
@@ -16,26 +16,26 @@ use super::{
     millis,
 };
 
-/// After a message's own failure. Eight tries take half a minute.
+/// The backoff after a message's own failure. Eight tries take half a minute.
 const BACKOFF: Backoff = Backoff::from_millis(250, 30_000);
-/// A message that has waited so long behind a parked one has had its pauses.
+/// A message that has waited this long behind a parked one skips the backoff.
 const WAITED_MS: u64 = 30_000;
-/// Between the tries of such a message.
+/// The pause between the tries of such a message.
 const SHORT_PAUSE_MS: u64 = 100;
-/// After a failure that is not the message's own.
+/// The backoff after a failure that is not the message's own.
 const DELAY: Backoff = Backoff::from_millis(250, 10_000);
 /// After so many tries with an unclear end, a quarter of an hour or more, further ones count as the message's own.
 const UNCLEAR_TRIES: u32 = 100;
-/// A try that takes so long keeps others from the grain.
+/// A try that takes this long counts as slow: it keeps other work from the grain.
 const SLOW_MS: u64 = 1000;
 /// Messages that were under way in the same deaths pause for such a time, each for another. So they neither wait for the
 /// same failover nor meet again, also if they run on different nodes.
 const SPREAD_MS: Range<u64> = 5_000..25_000;
-/// So long a message waits for a build that can run it.
+/// How long a message waits for a build that can run it.
 const BUILD_TIMEOUT_MS: u64 = 60 * 60 * 1000;
-/// Between two looks at such a message.
+/// The pause between two checks of such a message.
 const BUILD_PAUSE_MS: u64 = 10_000;
-/// Of an error's text.
+/// The most bytes of an error's text that are kept.
 const WHY_BYTES: usize = 1024;
 
 /// What a node remembers of the messages of one inbox that have failed.
@@ -138,7 +138,7 @@ impl Pass {
         pass
     }
 
-    /// A message that this pass does not come to holds its sender's later ones up.
+    /// A message stays in the inbox during this pass, and blocks its sender's later ones.
     pub fn stays(&mut self, id: MessageId, from: &GrainId) {
         sabotage!(T10Start, return);
         self.block(id, from);

@@ -1,7 +1,22 @@
-//! A node's staged commits: their order, which of them merge, and what a failure takes along (Q3, Q7). Pure.
+//! A node's commit queue: orders staged commits, merges them (group commit), and spreads failures (Q3, Q7). Pure.
 //!
-//! Each activation has a line of the stages that its memory counts as stored. A stage is sent when it is first in all its
-//! lines. It takes further commits while it is last in all of them, so no two stages can wait for each other.
+//! A staged commit builds on the earlier ones of its activations, so it must be stored after them, and must fail if they
+//! do. A transaction has several activations, so these dependencies form a graph. Commits that are stored as one are a
+//! *stage*. Each activation has a *line*: the stages that its memory counts as stored, oldest first.
+//!
+//! ```text
+//! line of A:  [1] [2]      stage 1 is in flight
+//! line of B:      [2]      stage 2 has a transaction of A and B; it waits for 1, and takes their further commits
+//! line of C:  [3]          stage 3 shares no activation; it is in flight too, and does not fail with 1
+//! ```
+//!
+//! Invariants:
+//!
+//! - A stage is sent only when it is first in all its lines (Q7).
+//! - A stage takes further commits only while it is unsent and last in all its lines. So no two stages wait for each other.
+//! - A stage that fails takes along every stage behind it in any line, and those behind them. None of these was sent (Q3).
+//!
+//! `rules/group.rs` merges the parts of a stage, and `save/queue_driver.rs` sends it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +27,7 @@ use millet_core::{
 
 use super::group::Group;
 
-/// A stage with so many transactions takes no more.
+/// The most transactions in one stage.
 const TRANSACTIONS: usize = 1024;
 
 /// Counts the commits that a queue has taken. A stage has the number of its first.
@@ -133,7 +148,7 @@ impl<A: Ord + Clone, T> Queue<A, T> {
         next
     }
 
-    /// A stage has failed or is in doubt. Returns those that stand on it, which were never sent. The activations of all
+    /// A stage has failed or is in doubt. Returns those that depend on it, which were never sent. The activations of all
     /// of them must end (Q2).
     pub fn fail(&mut self, id: Ticket) -> Vec<Stage<A, T>> {
         let (mut lost, mut behind) = (Vec::new(), self.remove(id).map(|(_, next)| next).unwrap_or_default());
@@ -147,7 +162,7 @@ impl<A: Ord + Clone, T> Queue<A, T> {
         lost
     }
 
-    /// Makes one of the open stages in which these activations are last, as far as it has room for `parts`.
+    /// Merges the open stages that are last in these activations' lines, as far as there is room for `parts` too.
     fn merge_last_stages(&mut self, released: &[A], parts: &[Part]) -> Option<Ticket> {
         let mut merged = None;
         for activation in released {

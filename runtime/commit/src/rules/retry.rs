@@ -1,4 +1,4 @@
-//! What a call says of the work that it belongs to, if that work may run again under the same id (T13, T14). Pure.
+//! The metadata that a call carries if its turn may run again under the same request id (T13, T14). Pure.
 //!
 //! Between nodes it is an entry of the request context: `FLAGS[ WORK[ TYPE KEY]]`. Older builds pass that on unread, and
 //! this one takes it out before a grain sees the context.

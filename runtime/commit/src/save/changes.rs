@@ -1,4 +1,7 @@
-//! A commit that is stored after its turn: an activation's parts of it, with its messages, and its way to the store.
+//! Builds an activation's parts of a queued commit or of a transaction: its states, rows, sends and history entry.
+//!
+//! A state that has not changed gets a check of its token and version (T3), unless it is declared unchecked. This file also
+//! updates memory once a commit is staged or stored, and wakes the receivers of a stored commit's sends.
 
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
-//! Stores a turn's changes while the turn waits (G8). This needs no queue, so an idle grain has none.
+//! The direct save: writes a turn's changes while the turn waits (G8). It needs no queue, so an idle grain has none.
 //!
-//! A save that has failed ends the activation, because memory and store differ then.
+//! One state is a single `save`. Several states, or a table, are one commit. A failed save ends the activation, because
+//! memory and store then differ.
 
 use std::sync::Arc;
 

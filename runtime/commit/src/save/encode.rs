@@ -1,5 +1,7 @@
-//! Encodes what a turn has changed. Every kind of turn comes through here, so all store the same for the same changes.
-//! They differ in which fields are [`Due`], and in when they wait for the store.
+//! Encodes a turn's changed states and rows, for both direct and queued saves.
+//!
+//! Every kind of turn comes through here, so all store the same bytes for the same changes. They differ in which fields are
+//! [`Due`].
 
 use std::sync::Arc;
 
@@ -30,7 +32,7 @@ pub enum Due<'a> {
     Since(&'a Undo),
 }
 
-/// One field's share of a commit.
+/// One field's encoded change, or its check.
 pub(crate) struct Encoded {
     pub(crate) slot: Arc<Slot>,
     /// The stored version that the change builds on.
@@ -68,8 +70,8 @@ pub(crate) fn encode(
     Ok(encoded)
 }
 
-/// Does what the store needs before it can take these changes, and turns those that it has already into checks. Mostly
-/// there is nothing to do.
+/// Opens cleared rows, purges void tables that get rows again, and turns changes that the store already has into checks.
+/// Usually none of this is needed, and the result is `None`.
 ///
 /// # Errors
 /// Those of a write. They end the activation.

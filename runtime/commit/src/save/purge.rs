@@ -1,7 +1,8 @@
-//! Removes the stored rows of a void table, which no longer count. Each page is a write with its own exit check (R12).
+//! Deletes the rows of a void table in the background. Each page is a write with its own exit check (R12).
 //!
-//! The activation that made the table void does it between its turns. Whatever is left goes before the table gets rows
-//! again. A table that was loaded void is left alone until then, because an import may be filling it.
+//! A large table is cleared by marking its header *void*, after which its stored rows no longer count. The activation that
+//! did so deletes them between its turns. Whatever is left is deleted before the table gets rows again. A table that was
+//! loaded void is left alone until then, because an import may be filling it.
 
 use std::sync::Arc;
 

@@ -1,6 +1,8 @@
-//! Takes the stages of a node's queue to the store, and gives each activation and transaction its outcome.
+//! Drives a node's commit queue (`rules/queue.rs`): writes each stage to the store, and reports the outcome to its
+//! activations and transactions.
 //!
-//! One task sends a stage, and then those that were behind it.
+//! A task starts when a stage becomes due. It goes on with one of the stages that were waiting for it, and spawns a task for
+//! each of the others.
 
 use std::sync::atomic::Ordering;
 
@@ -26,7 +28,7 @@ struct QueueDriver {
 }
 
 impl Active {
-    /// Sends a stage that has become due.
+    /// Starts the task that stores a stage which has become due.
     pub(crate) fn spawn_queue_driver(&self, stage: Ticket) {
         let driver = QueueDriver { active: self.clone(), due: Some(stage) };
         self.node().spawner.spawn("commits", Box::pin(driver.run()));
@@ -87,7 +89,7 @@ impl QueueDriver {
         }
     }
 
-    /// Takes a stage out of the queue, with those that stand on it. Returns the activations that fail now, and these stages.
+    /// Takes a stage out of the queue, with those that depend on it. Returns the activations that fail now, and these stages.
     fn remove(
         &mut self,
         id: Ticket,

@@ -1,8 +1,10 @@
-//! An activation's commits, one after another. A turn *stages* its changes in the node's queue: memory counts them as
-//! stored, and the next turn may run. Turns that are staged while a commit is under way share the next one.
+//! The queued save, as one activation sees it: pipelined commits behind an output gate.
 //!
-//! No output leaves before all that was staged earlier is stored. A commit that fails ends the activation, and fails
-//! everything behind it.
+//! A turn *stages* its changes in the node's queue: memory counts them as stored, and the next turn may run. Turns that are
+//! staged while a commit is in flight share the next one.
+//!
+//! No output leaves before all that was staged earlier is stored (Q1). A commit that fails ends the activation, and fails
+//! every commit and output behind it (Q2).
 
 use std::sync::atomic::Ordering;
 
@@ -26,9 +28,9 @@ use crate::{
     state::Output,
 };
 
-/// With more commits than these waiting or under way, the next turn waits.
+/// The depth of the pipeline. With more commits waiting or in flight, the next turn waits.
 const COMMITS: usize = 2;
-/// With so many outputs behind its commits, the next turn waits.
+/// With this many outputs behind the gate, the next turn waits.
 const OUTPUTS: usize = 8192;
 
 impl Commits {

@@ -1,4 +1,4 @@
-//! The way of every request to a store: the one loop that retries it, and what a failed write means.
+//! Sends an activation's write to the store, and classifies a failure: certainly not written, or in doubt.
 //!
 //! Every store that an activation writes to was opened when it started (R25). A write with an unknown outcome ends the
 //! activation (R3).
@@ -16,9 +16,9 @@ use crate::fields::{Owner, retry::retry, slots::Slot};
 
 /// Log filters select saves by the prefix `millet_commit::fields`, or by its alias `millet_table`.
 const LOG_TARGET: &str = "millet_commit::fields::writing";
-/// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
+/// How long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
 const FULL_INBOX_TIMEOUT: Duration = Duration::from_secs(2);
-/// What errors call a turn's changes.
+/// The name of a turn's changes in error texts.
 pub(crate) const TURN: &str = "the turn's commit";
 
 /// A write, in the form in which the store gets it.
@@ -116,7 +116,7 @@ fn is_definite(error: &StoreError) -> bool {
     )
 }
 
-/// A write that its activation waits for. Dropping this before its outcome is certain ends the activation (R3).
+/// A drop guard for a write in flight. Dropping it before its outcome is certain ends the activation (R3).
 pub(crate) struct InDoubt<'a>(&'a dyn Owner);
 
 impl<'a> InDoubt<'a> {
@@ -142,7 +142,7 @@ impl Drop for InDoubt<'_> {
     }
 }
 
-/// What the caller of a failed write hears.
+/// The error that the caller of a failed write gets.
 pub(crate) fn error_for_caller(what: &str, error: &StoreError) -> ErrorKind {
     match *error {
         StoreError::TooLarge { bytes, limit } => {

@@ -1,4 +1,4 @@
-//! Rolls a turn's changes back (T9).
+//! Rolls a turn's changes back (T9), from a JSON snapshot of each plain state. Tables keep the old values of their own rows.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which nodes look after the inboxes of a type: its oldest hosts whose build can. Pure.
+//! Assigns the sweeps of each grain type to nodes: its oldest hosts whose build can sweep. Pure.
 //!
 //! Only a type's hosts are sure to have its store. Where all nodes host the same types, the same few do all the work.
 

@@ -14,7 +14,7 @@ const PLACES: usize = 256;
 const PLACE_FOR: Duration = Duration::from_millis(200);
 /// Slower ones that go on. Any more are left to the next sweep.
 const SLOW_WAKES: usize = 2048;
-/// So long a receiver is tried. That lasts until the next sweep has found it again.
+/// How long a receiver is retried. That lasts until the next sweep has found it again.
 const RETRY_FOR: Duration = Duration::from_secs(15);
 /// While a receiver cannot be reached.
 const BACKOFF: Backoff = Backoff::from_millis(20, 400);

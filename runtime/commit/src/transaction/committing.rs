@@ -1,4 +1,4 @@
-//! The end of an attempt: its commit goes to a queue or to the store, and its grains hear the verdict.
+//! The coordinator's commit phase: stores an attempt's commit or hands it to a queue, and sends the verdict to its grains.
 
 use std::time::Duration;
 
@@ -24,17 +24,17 @@ use crate::{
     wire::{HandOver, Kind, decode},
 };
 
-/// The time for one try to tell a verdict.
+/// The timeout of one try to deliver a verdict.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With less time left, a commit goes to no queue. A held grain ends at the deadline, and its stage would fail with it.
 const QUEUE_TIME: Duration = Duration::from_millis(100);
-/// At least so many of the last refused transactions are remembered.
+/// At least this many of the last refused transactions are remembered.
 const REFUSED: usize = 4096;
 
 impl Coordinator {
     /// Returns the answer, or why there should be another attempt.
     ///
-    /// A method's own error rests on reads too, so these are checked. The first grain has taken its changes back then, and
+    /// A method's own error rests on reads too, so these are checked. The first grain has rolled its changes back then, and
     /// may have added the stored answer of a request with an id.
     pub(super) async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
         let mut parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
@@ -214,7 +214,7 @@ impl Coordinator {
         }
     }
 
-    /// A grain that does not hear it waits until the deadline, and may end then (T1).
+    /// A grain that does not get the verdict waits until the deadline, and may end then (T1).
     fn send_verdict(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
         let peer = session.filter(|session| *session != self.attempt.timestamp.session);
         // A call would wait for a shard that is being handed over, and the shard waits for this verdict.

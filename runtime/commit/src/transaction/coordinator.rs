@@ -1,5 +1,6 @@
-//! A transaction from its call to its answer. It runs beside its first grain, which it holds like any other: between two
-//! attempts that grain is free.
+//! The coordinator: runs a transaction's attempts, and retries them until one ends it or the deadline passes.
+//!
+//! It runs outside the turns of its first grain, the *root*, which it locks like any other. Between attempts it is free.
 
 use std::time::Duration;
 
@@ -24,11 +25,11 @@ use crate::{
     wire::{self, Join},
 };
 
-/// Between attempts that have met a fault. After a conflict the next one waits in a lock's queue instead.
+/// The backoff after a fault. After a conflict the next one waits in a lock's queue instead.
 pub(super) const BACKOFF: Backoff = Backoff::from_millis(5, 250);
-/// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller hears a certain answer.
+/// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller gets a definite answer.
 const RESERVE: Duration = Duration::from_millis(500);
-/// How often a transaction that waits for another grain looks whether its first grain has left. Its node may be leaving.
+/// How often a transaction that waits for another grain checks whether its first grain has left. Its node may be leaving.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// An overload that lasts longer is not retried, as for a player at the bound of stored answers.
 const LONG_OVERLOAD: Duration = Duration::from_secs(60);

@@ -1,4 +1,7 @@
-//! The queue's side of a transaction: takes its commit, and frees the grains of this node before it is stored.
+//! Early lock release: a node's queue takes a transaction's commit, and frees that node's grains before it is stored.
+//!
+//! A held grain registers an *offer* with the queue. The queue takes a commit only while all offers that it names are open,
+//! and so at most once (Q5).
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! A held grain (T7): runs the calls of the lock's holders, and applies their verdicts.
+//! A grain while transactions hold its lock (T7): runs their calls, collects their changes, and applies their verdicts.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ use crate::{
     state::{LockRequest, WaitingCall},
 };
 
-/// How often a held grain looks whether its verdict can still come.
+/// How often a held grain checks whether its verdict can still come.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for asking the store whether it was this grain's part that it has refused.
 const CHECK_WITHIN: Duration = Duration::from_secs(1);
@@ -56,6 +56,7 @@ struct Hold {
     offered: Option<Offered>,
     /// The queue has taken its commit, whatever the verdict says.
     staged: Option<Taken>,
+    /// A reply has carried a change to the coordinator, which may store it (T1).
     has_handed: bool,
     /// Removed rows that no answer takes further, as at the transaction's first grain.
     last_stops: Vec<Arc<MovedRows>>,
@@ -283,7 +284,7 @@ impl Hold {
         state.lock.upgrade()
     }
 
-    /// Lets the node's queue end this hold, and says who would gain by that.
+    /// Offers this hold for early release, and reports how contested the grain is.
     fn offer(&mut self, active: &Active, is_wanted: bool) -> Standing {
         let is_ahead = active.commits.is_ahead();
         let mut state = active.state();

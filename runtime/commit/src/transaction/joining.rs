@@ -1,4 +1,4 @@
-//! The way of a joined call to its grain, and of its answer back. Within a node both pass as values.
+//! Delivers a joined call to its grain, and brings the reply back. Within a node, small ones pass without encoding.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
     wire::{Answer, Join, Returned},
 };
 
-/// So long an attempt waits for a grain that is between two owners. Its shard may be waiting for a grain that the attempt
+/// How long an attempt waits for a grain that is between two owners. Its shard may be waiting for a grain that the attempt
 /// holds, and a failover should not stop the grains of other nodes.
 const OWNER_TIMEOUT: Duration = Duration::from_millis(2);
 /// Larger calls and answers are encoded within a node too. So their limit does not depend on where the grains are.

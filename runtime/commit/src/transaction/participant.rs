@@ -1,4 +1,4 @@
-//! A grain's lock: calls of transactions wait for it, give way, or are handed to the held grain.
+//! Drives a grain's lock (`rules/lock.rs`): queues the calls of transactions, times their waits out, and aborts the losers.
 
 use std::time::Duration;
 
@@ -16,15 +16,15 @@ use crate::{
     state::{Callers, Joined, LockRequest, WaitingCall},
 };
 
-/// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
+/// How long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// A line that has not moved for so long may be in a ring.
+/// A lock's queue that has not moved for this long may be deadlocked.
 const STALL: Duration = Duration::from_millis(10);
-/// A wait of so many times as long counts as a stall too, because it keeps the attempt's other grains from their work.
+/// A wait of this many times `STALL` counts as a stall too, because it blocks the attempt's other grains.
 const MAX_POLLS: u32 = 25;
 
 impl Active {
-    /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may be in a ring.
+    /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may deadlock.
     pub(super) fn callers_of(&self, call: &Envelope) -> Option<Callers> {
         call.chain.frames().first()?;
         self.resident.clone().watch_for_rings();
@@ -140,7 +140,7 @@ impl Active {
 }
 
 impl Commits {
-    /// Those who wait for this grain through a transaction.
+    /// The turns that wait for this grain through a transaction, for deadlock detection.
     pub fn waiting_callers(&self) -> Vec<Callers> {
         self.state().lock.waiting().filter_map(|waiter| waiter.request.callers.clone()).collect()
     }

@@ -1,5 +1,6 @@
-//! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference of its activation,
-//! also one that is kept in a field.
+//! The transaction context of one joined turn: it makes the turn's calls join the transaction, and collects their replies.
+//!
+//! The scope is a task-local of the turn's future. So it covers every reference of its activation, also one kept in a field.
 
 use std::{
     pin::Pin,
