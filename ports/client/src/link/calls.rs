@@ -167,6 +167,7 @@ impl Link {
             self.refuse(call.id, reason);
             call = self.calls.next()?;
         }
+        debug_assert!(call.check.is_none(), "a call leaves only after the middleware has passed it");
         call.deadline = now.boot.after(limits::CALL_DEADLINE);
         let outgoing = Outgoing {
             number: call.number,

@@ -65,7 +65,9 @@ impl Link {
             Some(Deferred { reply: Some(reply), .. }) => self.conclude(call, reply.into(), now),
             Some(Deferred { until, reply: None }) => {
                 (call.deadline, call.args) = (until, bytes::Bytes::new());
-                self.parked.get_or_insert_default().0.push(call);
+                let Parked(calls) = &mut **self.parked.get_or_insert_default();
+                debug_assert!(calls.len() < limits::LATER_REPLIES, "parked calls are bounded");
+                calls.push(call);
             }
         }
     }

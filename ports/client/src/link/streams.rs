@@ -101,6 +101,7 @@ impl Link {
             return true;
         }
         let reached = self.put_events(index, (copy, blocks), at, last, now);
+        debug_assert!(reached <= last, "nothing is delivered beyond the end of a subscription");
         self.streams.list[index].place.advance(reached - at.offset);
         if self.capabilities.takes_datagrams && reached == last {
             self.put_datagrams(index, copy, at.offset..last, now);

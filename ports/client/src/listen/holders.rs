@@ -37,6 +37,7 @@ impl<T> LoadShedder<T> {
             table.bytes -= bytes;
             shed.push(oldest);
         }
+        debug_assert!(table.bytes <= self.limit, "shedding brings the sum within the limit (C5)");
         shed
     }
 

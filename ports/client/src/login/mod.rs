@@ -431,6 +431,7 @@ impl Session {
     fn take_over(&mut self) {
         debug_assert!(self.step != Step::Asking, "the newcomer's gateway is asked first");
         let Some((login, head)) = self.next_login() else { return };
+        debug_assert!(self.record.refusal(&login).is_none(), "a refused login never takes over (E4, E30)");
         let Login { connection, secret, resumes, token_ms, hooks } = login;
         debug_assert!(
             self.waiting.iter().all(|(other, _)| other.connection != connection),

@@ -45,6 +45,7 @@ impl Newest {
     }
 
     pub(super) fn drop_oldest(&mut self, series: Option<Series>) {
+        debug_assert!(!self.successors.is_empty(), "the index has an entry for each message of the tail");
         self.base += 1;
         if self.successors.pop_front() == Some(NONE) {
             self.complete_from = self.base;

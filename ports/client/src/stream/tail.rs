@@ -92,6 +92,10 @@ impl Tail {
             }
             self.drop_oldest();
         }
+        debug_assert!(
+            self.bytes <= limits::BURST_TAIL.0 || self.kept.len() == 1,
+            "a trimmed tail is bounded (E16)"
+        );
         if self.kept.capacity() > 4 * self.kept.len() {
             self.kept.shrink_to(2 * self.kept.len());
         }

@@ -47,6 +47,11 @@ impl History {
             self.bytes -= oldest.len();
         }
         self.patches.push_back(patch);
+        debug_assert!(self.patches.len() <= PATCHES, "the number of patches is bounded");
+        debug_assert!(
+            self.bytes <= BYTES || self.patches.len() == 1,
+            "only a lone patch may exceed the bytes"
+        );
     }
 
     /// The patches from a version to the newest, if all are kept.

@@ -150,6 +150,10 @@ impl Replica {
             let Some(snapshot) = self.snapshot.as_ref().filter(|it| it.read >= read || is_newest(it)) else {
                 return self.want(cursor, read);
             };
+            debug_assert!(
+                self.history.as_ref().is_some_and(|history| history.after(snapshot.version).is_some()),
+                "the patches reach back to the snapshot"
+            );
             put(Part::Snapshot, &snapshot.bytes);
             *cursor = WatchCursor::At(snapshot.version);
         }
