@@ -181,7 +181,8 @@ impl Hub {
         login: Login,
         device: Option<Arc<str>>,
     ) -> Refusal {
-        let place = self.logins.enter(&self.policy.storm, &*self.deps.clock, !login.resumes.is_empty()).await;
+        let permit =
+            self.logins.enter(&self.policy.storm, &*self.deps.clock, !login.resumes.is_empty()).await;
         let mut asking = std::pin::pin!(async {
             let mut backoff = Backoff::new(RETRY, REPEAT);
             loop {
@@ -200,7 +201,7 @@ impl Hub {
             }
         });
         let early = timeout(REPEAT, &mut asking).await;
-        drop(place);
+        drop(permit);
         match early {
             Ok(farewell) => farewell,
             Err(_) => asking.await,

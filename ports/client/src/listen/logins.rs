@@ -19,7 +19,7 @@ pub(super) struct Ticket<'a> {
     storm: &'a Mutex<LoginLimiter>,
     clock: &'a dyn Clock,
     is_resume: bool,
-    place: Option<(BootTime, SemaphorePermit<'a>)>,
+    permit: Option<(BootTime, SemaphorePermit<'a>)>,
 }
 
 impl Logins {
@@ -35,16 +35,16 @@ impl Logins {
         is_resume: bool,
     ) -> Ticket<'a> {
         let permits = storm.lock().enter(is_resume, clock.boottime());
-        let mut ticket = Ticket { storm, clock, is_resume, place: None };
+        let mut ticket = Ticket { storm, clock, is_resume, permit: None };
         let permit = if is_resume { &self.resumes } else { &self.logins }.acquire_many(permits).await;
-        ticket.place = permit.ok().map(|permit| (clock.boottime(), permit));
+        ticket.permit = permit.ok().map(|permit| (clock.boottime(), permit));
         ticket
     }
 }
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let held = self.place.as_ref().map(|(since, _)| self.clock.boottime().since(*since));
+        let held = self.permit.as_ref().map(|(since, _)| self.clock.boottime().since(*since));
         self.storm.lock().leave(self.is_resume, held);
     }
 }

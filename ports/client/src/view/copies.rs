@@ -1,7 +1,7 @@
 //! A gateway's copies of one view: one for all watchers, or one for each user if the view has parts.
 //!
 //! Each answer says which it is, because a deploy can change that. All copies number their reads alike, so a client's
-//! place holds over such a change.
+//! cursor holds over such a change.
 
 use std::sync::Arc;
 
