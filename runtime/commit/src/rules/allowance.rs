@@ -52,5 +52,6 @@ impl Allowances {
             self.0.extend(all.split_off(PLAYERS / 2));
         }
         self.0.insert(player, self.used(player).with(answer, now_ms));
+        debug_assert!(self.0.len() <= PLAYERS, "the counted players are bounded");
     }
 }

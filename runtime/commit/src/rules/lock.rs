@@ -169,6 +169,10 @@ impl<C> Lock<C> {
             return end;
         }
         let is_alone = self.holders.len() == 1;
+        debug_assert!(
+            is_alone || self.holders.iter().all(|holder| holder.access == Access::Read),
+            "a writer is the only holder"
+        );
         let may_run = |waiter: &Waiter<C>| waiter.is_holder && (is_alone || waiter.access == Access::Read);
         let next = self.waiting.iter().position(may_run);
         sabotage!(T7Pass, let next = next.filter(|at| *at == 0));
@@ -237,6 +241,7 @@ impl<C> Lock<C> {
             self.grant(attempt, access);
         }
         if self.holders.is_empty() {
+            debug_assert!(self.waiting.is_empty(), "a waiter would have got the grain");
             // An idle grain keeps no buffers.
             *self = Self::default();
         }
@@ -282,6 +287,9 @@ impl<C> Lock<C> {
     }
 
     fn grant(&mut self, attempt: Attempt, access: Access) {
+        debug_assert!(self.holders.is_empty() || access == Access::Read, "only a reader joins other holders");
+        debug_assert!(self.holders.len() < READERS, "the holders are bounded");
+        debug_assert!(self.holders().all(|holder| holder != attempt), "an attempt holds a grain once");
         self.holders.push(Holder { attempt, access, has_run: false, verdict: None });
         self.waiting.iter_mut().for_each(|waiter| waiter.is_holder |= waiter.attempt == attempt);
     }

@@ -102,6 +102,10 @@ impl<A: Ord + Clone, T> Queue<A, T> {
                 last.into_iter().for_each(|last| self.queued(last).is_closed = true);
             }
         }
+        debug_assert!(
+            self.stages.get(&id).is_none_or(|queued| !queued.is_closed),
+            "a closed stage takes no commit"
+        );
         let stage = &mut self.stages.entry(id).or_insert_with(Queued::new).stage;
         for activation in released {
             match stage.released.iter_mut().find(|(known, _)| known == activation) {
@@ -143,6 +147,10 @@ impl<A: Ord + Clone, T> Queue<A, T> {
 
     /// A stage is stored. Returns those that are due now.
     pub fn finish(&mut self, id: Ticket) -> Vec<Ticket> {
+        debug_assert!(
+            self.stages.get(&id).is_none_or(|queued| queued.is_closed),
+            "a stage is closed when it is sent"
+        );
         let mut next = self.remove(id).map(|(_, next)| next).unwrap_or_default();
         next.retain(|next| self.make_due(*next));
         next
@@ -183,6 +191,14 @@ impl<A: Ord + Clone, T> Queue<A, T> {
 
     /// Both are last in all their lines, so they share no activation.
     fn absorb(&mut self, into: Ticket, other: Ticket) -> Ticket {
+        debug_assert!(
+            self.stages[&other]
+                .stage
+                .released
+                .iter()
+                .all(|(activation, _)| self.lines[activation].back() == Some(&other)),
+            "an open stage is last in all its lines"
+        );
         let other = self.stages.remove(&other).expect("a line has only queued stages").stage;
         for (activation, _) in &other.released {
             *self.lines.get_mut(activation).and_then(VecDeque::back_mut).expect("it is in the stage") = into;
