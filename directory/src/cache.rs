@@ -1,7 +1,7 @@
-//! The bounded memory of routes: which session was last known to hold a leased grain.
+//! The route cache: the session that was last known to hold each leased grain.
 //!
-//! A route counts only while the view says that its session has not ended, so that a death invalidates
-//! all of a node's routes at once, without touching them.
+//! It approximates LRU with two generations of entries, and is split over several locks. A route counts only while the
+//! view says that its session has not ended. So a node's death invalidates all its routes without touching them.
 
 use std::collections::HashMap;
 
@@ -95,7 +95,9 @@ impl Part {
         if self.young.len() >= half && !self.young.contains_key(&grain) {
             self.old = std::mem::take(&mut self.young);
         }
+        debug_assert!(!self.old.contains_key(&grain), "a route is in one generation only");
         self.young.insert(grain, route);
+        debug_assert!(self.young.len() <= half, "a generation stays within its limit");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sends a [`NodeCall`].
+//! Sends a [`NodeCall`] to another node, along the ordinary call path.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The loads and labels of other nodes as last heard, for placement.
+//! The last known loads and labels of the other nodes, for placement.
 
 use std::{
     collections::BTreeMap,

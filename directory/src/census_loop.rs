@@ -23,7 +23,7 @@ impl Directory {
     /// From now on the loads in [`Owners::hosts`](crate::Owners::hosts) are kept up to date, whatever the types' placement.
     pub fn watch_loads(&self) {
         self.census.is_wanted.store(true, Ordering::Release);
-        self.bump();
+        self.notify_changed();
     }
 
     pub(crate) async fn census_loop(self: Arc<Self>) {
@@ -73,7 +73,7 @@ impl Directory {
         let now: BTreeMap<_, _> = stream::iter(hosts).buffer_unordered(ASKED_AT_ONCE).collect().await;
         if now != *before {
             self.census.labels.store(Arc::new(now));
-            self.bump();
+            self.notify_changed();
         }
     }
 }

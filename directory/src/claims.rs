@@ -1,4 +1,4 @@
-//! The runtime's side of ownership: claims, giving up, waiting through a freeze. Drives `leases`.
+//! Implements [`Owners`] for the runtime: acquires and releases leases, and waits through a freeze. Drives `leases`.
 
 mod releases;
 
@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     cache::Route,
-    directory::{Directory, HandBack, Receiver},
+    directory::{Directory, HandBack, MoveTarget},
     forward,
     leases::AcquireId,
     locate::{Target, no_session},
@@ -34,15 +34,15 @@ use crate::{
     shards::{ShardKey, Stage},
     snowflake::NoId,
     view::Liveness,
-    wish::Wish,
+    wish::PlacementRequest,
 };
 
 /// A claim waits this long for the metadata store or for its shard to open: a metadata failover (2.5 s)
 /// and then some. After that the callers' retry is better than a longer queue.
-const CLAIM_PATIENCE: Duration = Duration::from_secs(5);
-/// Who waits for a frozen session looks at it at least this often.
-const LOOK: Duration = Duration::from_secs(1);
-const ASK_AGAIN: Backoff = Backoff::new(Duration::from_millis(2), BACKOFF_MAX);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
+/// A task that waits for a frozen session checks it at least this often.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), BACKOFF_MAX);
 
 impl Owners for Directory {
     fn claim<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, Result<Claim, ErrorKind>> {
@@ -78,11 +78,11 @@ impl Owners for Directory {
     }
 
     fn move_to(&self, grain: &GrainId, claim: &Claim, to: SessionId) -> BoxFuture<'static, HandedTo> {
-        let (told, answer) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
         if claim.shard.is_none() {
-            self.hand_back(grain, claim.session.id(), claim.grant, Some((to, told)));
+            self.hand_back(grain, claim.session.id(), claim.grant, Some((to, reply)));
         }
-        Box::pin(async move { answer.await.unwrap_or_else(|_| HandedTo::Unknown(not_told())) })
+        Box::pin(async move { answer.await.unwrap_or_else(|_| HandedTo::Unknown(ended_before_answer())) })
     }
 
     fn until_ended(&self, session: SessionId) -> BoxFuture<'static, ()> {
@@ -120,8 +120,8 @@ impl Owners for Directory {
                 }
                 tokio::select! {
                     changed = changes.changed() => if changed.is_err() { return false },
-                    // A renewal that comes between the look at the clock and this one tells nobody.
-                    () = tokio::time::sleep(until.since(now).min(LOOK)) => {}
+                    // Not every renewal sends a notification, so poll as well.
+                    () = tokio::time::sleep(until.since(now).min(POLL_INTERVAL)) => {}
                 }
             }
         })
@@ -155,7 +155,7 @@ impl Owners for Directory {
     }
 
     fn is_pool(&self, ty: &GrainType) -> bool {
-        matches!(self.wishes(&self.glance(), ty).0, Placement::Pool(_))
+        matches!(self.placement_and_version(&self.glance(), ty).0, Placement::Pool(_))
     }
 
     fn is_hash_pool(&self, ty: &GrainType) -> bool {
@@ -172,7 +172,10 @@ impl Owners for Directory {
 
     fn prefers_here_at(&self, grain: &GrainId, now: BootTime) -> bool {
         let Some(mine) = self.session_at(now) else { return false };
-        matches!(self.locate_in(&self.glance(), mine, grain, Wish::default()), Target::Here { .. })
+        matches!(
+            self.locate_in(&self.glance(), mine, grain, PlacementRequest::default()),
+            Target::Here { .. }
+        )
     }
 
     fn claim_if_here(&self, grain: &GrainId, now: BootTime) -> ShardClaim {
@@ -186,7 +189,7 @@ impl Owners for Directory {
         };
         let shard = hash::shard_of(hash::grain_hash(grain), shards.max(1));
         let Target::Here { grant: Some(grant) } =
-            self.locate_shard(&view, session.id(), grain, shard, Wish::default())
+            self.locate_shard(&view, session.id(), grain, shard, PlacementRequest::default())
         else {
             return ShardClaim::NotHere;
         };
@@ -196,7 +199,7 @@ impl Owners for Directory {
     fn decline<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, ErrorKind> {
         Box::pin(async move {
             if let Some(session) = self.living_session() {
-                self.let_go(grain, session).await;
+                self.release_if_unused(grain, session).await;
             }
             moved(None)
         })
@@ -216,7 +219,7 @@ impl Owners for Directory {
 
     fn hosts(&self, ty: &GrainType) -> Vec<Host> {
         let (view, mine) = (self.view(), self.living_session().unwrap_or_default());
-        self.admitted(&view, mine, &Filter::new(&view, ty, self.wishes(&view, ty).1, &[]))
+        self.admitted(&view, mine, &Filter::new(&view, ty, self.placement_and_version(&view, ty).1, &[]))
     }
 
     fn declaring(&self, ty: &GrainType) -> Vec<(NodeId, SessionId)> {
@@ -232,7 +235,7 @@ impl Owners for Directory {
         let oldest = Some(self.glance().offer(mine, &grain.ty).versions.0);
         [None, oldest]
             .into_iter()
-            .find_map(|version| self.chosen(grain, Wish { avoid, version, callers: &[] }).ok())
+            .find_map(|version| self.chosen(grain, PlacementRequest { avoid, version, callers: &[] }).ok())
     }
 
     fn ask_node(&self, to: SessionId, call: NodeCall, within: Duration) -> BoxFuture<'static, Outcome> {
@@ -296,7 +299,7 @@ impl Directory {
     }
 
     async fn claim_shard(&self, key: &ShardKey, generation: u32) -> Result<Claim, ErrorKind> {
-        let limit = self.deps.clock.boottime().after(CLAIM_PATIENCE);
+        let limit = self.deps.clock.boottime().after(CLAIM_TIMEOUT);
         let mut changes = self.changes();
         loop {
             changes.mark_unchanged();
@@ -331,18 +334,18 @@ impl Directory {
     }
 
     async fn claim_lease(&self, grain: &GrainId) -> Result<Claim, ErrorKind> {
-        let limit = self.deps.clock.boottime().after(CLAIM_PATIENCE);
-        let mut backoff = ASK_AGAIN;
+        let limit = self.deps.clock.boottime().after(CLAIM_TIMEOUT);
+        let mut backoff = RETRY_BACKOFF;
         loop {
             let session = self.require_session()?;
             if self.is_leaving() {
-                self.let_go(grain, session.id()).await;
+                self.release_if_unused(grain, session.id()).await;
                 return Err(moved(None));
             }
             let why = if self.leases.lock().is_handing_back(grain) {
                 "its lease is being handed back".to_owned()
             } else {
-                match self.ask(grain, &session).await {
+                match self.try_acquire(grain, &session).await {
                     Break(claimed) => return claimed,
                     Continue(why) => why,
                 }
@@ -354,10 +357,10 @@ impl Directory {
         }
     }
 
-    /// A lease that this node holds and nobody uses (its acquire was never heard of, or it was moved here and
-    /// not called since) is given back: a drain may last, and callers wait for whoever holds it (R30). Another
-    /// holder is remembered, for tells that this node sends on.
-    async fn let_go(&self, grain: &GrainId, session: SessionId) {
+    /// Releases the grain's lease if this node holds it unused: the answer to its acquire was lost, or it was moved
+    /// here and not called since. Otherwise callers would wait for this node throughout a drain (R30). If another node
+    /// holds the lease, caches that route, for tells that this node forwards.
+    async fn release_if_unused(&self, grain: &GrainId, session: SessionId) {
         if !self.leases.lock().is_handing_back(grain)
             && let Ok(Some(holder)) = self.deps.meta.lookup(grain).await
         {
@@ -369,16 +372,16 @@ impl Directory {
     }
 
     /// Asks the metadata store for the grain's lease, once. `Continue` says why it must be asked again.
-    async fn ask(
+    async fn try_acquire(
         &self,
         grain: &GrainId,
         session: &Arc<SessionLease>,
     ) -> ControlFlow<Result<Claim, ErrorKind>, String> {
-        let under_way = UnderWay::new(self, grain);
+        let in_flight = AcquireGuard::new(self, grain);
         let answer = self.deps.meta.acquire_moved(grain, session.id()).await;
         let previous = answer.as_ref().ok().and_then(|(_, previous)| *previous);
         let checked =
-            |(answer, _)| self.leases.lock().acquire_answered(grain, under_way.id, session.id(), answer);
+            |(answer, _)| self.leases.lock().acquire_answered(grain, in_flight.id, session.id(), answer);
         match answer.and_then(checked) {
             Ok(Acquired::Granted(grant)) if self.is_leaving() => {
                 self.release(grain, session.id(), grant); // R30: adopt or release
@@ -403,7 +406,7 @@ impl Directory {
         }
     }
 
-    /// Where placement alone would not lead callers here, the route does.
+    /// Caches a route to this node, if placement alone would not lead local callers here.
     fn remember_own(&self, grain: &GrainId, session: SessionId, grant: Grant) {
         let is_elsewhere = self.glance().offers(&grain.ty).any(|(_, offer)| offer.is_preferred);
         if is_elsewhere || self.types.get(&grain.ty).is_some_and(|t| t.placement != Placement::PreferLocal) {
@@ -420,7 +423,7 @@ impl Directory {
     }
 
     /// Marks the grant dead, then queues its release or its move (R1).
-    fn hand_back(&self, grain: &GrainId, session: SessionId, grant: Grant, to: Option<Receiver>) {
+    fn hand_back(&self, grain: &GrainId, session: SessionId, grant: Grant, to: Option<MoveTarget>) {
         let queue = self.leases.lock().give_up(grain, session, grant);
         self.routes.forget(grain, grant);
         if queue {
@@ -431,20 +434,20 @@ impl Directory {
 }
 
 /// Registers an acquire for as long as its answer may still come, dropped futures included (R1).
-struct UnderWay<'a> {
+struct AcquireGuard<'a> {
     directory: &'a Directory,
     grain: &'a GrainId,
     id: AcquireId,
 }
 
-impl<'a> UnderWay<'a> {
+impl<'a> AcquireGuard<'a> {
     fn new(directory: &'a Directory, grain: &'a GrainId) -> Self {
         let id = directory.leases.lock().acquire_sent(grain);
         Self { directory, grain, id }
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for AcquireGuard<'_> {
     fn drop(&mut self) {
         self.directory.leases.lock().acquire_ended(self.grain, self.id);
     }
@@ -458,6 +461,6 @@ pub(crate) fn moved(holder: Option<Holder>) -> ErrorKind {
     }
 }
 
-fn not_told() -> String {
+fn ended_before_answer() -> String {
     "this node's session ended before the metadata store had answered".to_owned()
 }

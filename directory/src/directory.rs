@@ -1,9 +1,12 @@
-//! One node's directory: its parts, what the keeper's events do to them, and the published view.
+//! The [`Directory`] holds one node's parts, applies the keeper's events to them, and publishes the view.
 //!
-//! The parts are pure (`leases`, `shards`, `view`, `cache`); this file and its siblings `claims`,
-//! `handover`, `watch`, `forward` drive them. Locks are leaves, with three exceptions: the view is read
-//! under the shard book's lock (`feed_shards`) and exchanged under the lock of its makers (`change_view`), and a
-//! shard's hook is registered under the book's lock (`open_shard`).
+//! This file, `claims`, `handover`, `watch` and `forward` drive the pure parts (`leases`, `shards`, `view`, `cache`).
+//!
+//! Locks are leaves, with three exceptions:
+//!
+//! - `feed_shards` reads the view under the shard book's lock.
+//! - `change_view` replaces the view under the lock `changing`.
+//! - `open_shard` registers a shard's hook under the shard book's lock.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -43,7 +46,7 @@ use crate::{
 };
 
 /// How long [`Directory::accepts_from`] waits for the watch to hear of a new session.
-const NEWS_WAIT: Duration = Duration::from_secs(1);
+const NEW_SESSION_WAIT: Duration = Duration::from_secs(1);
 
 /// Finds and follows owners for one node. Made once per node, shared by its runtime, gateway and
 /// transport; implements [`crate::Owners`].
@@ -58,16 +61,16 @@ pub struct Directory {
     /// Makes random placement differ between nodes, and from one probe to the next.
     pub(crate) salt: AtomicU64,
     pub(crate) residents: RwLock<Option<Arc<dyn Residents>>>,
-    /// Every call looks at both, so looking writes nothing that threads share.
+    /// Every call reads the session and the view, so a read of either writes no shared memory.
     session: ArcSwapOption<SessionLease>,
     view: ArcSwap<View>,
     /// Held while the next view is made.
     changing: Mutex<()>,
     pub(crate) deaths: Mutex<Deaths>,
     pub(crate) has_old_nodes: AtomicBool,
-    /// Bumped when the view's tables, the own session or a shard's stage changed: wakes the parked (R26).
+    /// Signals a change of the view's tables, of this node's session or of a shard's stage. Wakes parked calls (R26).
     changed: watch::Sender<()>,
-    /// How often: calls look at it, and subscribe only if they have to wait.
+    /// Counts those signals. A call reads the count, and subscribes only if it has to wait.
     changes: AtomicU64,
     pub(crate) leases: Mutex<LeaseBook>,
     pub(crate) shards: RwLock<ShardBook>,
@@ -82,13 +85,13 @@ pub struct Directory {
     counters: SessionCounters,
     pub(crate) resync: Notify,
     leaving: Leaving,
-    /// Sessions whose end somebody waits for. Dropping a sender tells them.
+    /// Sessions whose end is awaited. Dropping a sender wakes its waiters.
     awaited: Mutex<BTreeMap<SessionId, watch::Sender<()>>>,
     stopped: watch::Sender<bool>,
 }
 
-/// To whom a lease goes, and who hears what became of it.
-pub(crate) type Receiver = (SessionId, oneshot::Sender<HandedTo>);
+/// The session that a lease moves to, and the channel for the move's outcome.
+pub(crate) type MoveTarget = (SessionId, oneshot::Sender<HandedTo>);
 
 /// A lease on its way back to the metadata store.
 pub(crate) struct HandBack {
@@ -96,7 +99,7 @@ pub(crate) struct HandBack {
     pub(crate) session: SessionId,
     pub(crate) grant: Grant,
     /// Who is to get the lease; `None` if it is only released.
-    pub(crate) to: Option<Receiver>,
+    pub(crate) to: Option<MoveTarget>,
 }
 
 impl Directory {
@@ -163,13 +166,13 @@ impl Directory {
         self.spawn("directory-probe", me.probe_loop());
     }
 
-    /// Ends the directory's tasks and its keeper, and lets the runtime go. After [`Directory::leave`], or
-    /// to simulate a crash: nothing is said to anybody.
+    /// Ends the directory's tasks and its keeper, and drops the runtime. It notifies no other node. Call it after
+    /// [`Directory::leave`], or to simulate a crash.
     pub fn stop(&self) {
         self.vitals.stop();
         self.stopped.send_replace(true);
         *self.residents.write() = None;
-        self.bump();
+        self.notify_changed();
     }
 
     /// What the keeper's thread reads: hand it to [`crate::keeper_loop()`].
@@ -177,12 +180,12 @@ impl Directory {
         self.vitals.clone()
     }
 
-    /// The cluster as last heard. Take it once per decision.
+    /// The latest view of the cluster. Take it once per decision.
     pub fn view(&self) -> Arc<View> {
         self.view.load_full()
     }
 
-    /// As [`Directory::view`], for a short look: not to be held while anything is waited for.
+    /// As [`Directory::view`], but borrowed. Do not hold it across a wait.
     #[inline]
     pub fn glance(&self) -> impl Deref<Target = Arc<View>> {
         self.view.load()
@@ -193,7 +196,7 @@ impl Directory {
         self.session.load_full()
     }
 
-    /// As `session`, for a short look: it leaves alone the reference count, which all threads share.
+    /// As `session`, but borrowed. It does not touch the reference count, which all threads share.
     pub(crate) fn glance_at_session(&self) -> impl Deref<Target = Option<Arc<SessionLease>>> {
         self.session.load()
     }
@@ -223,7 +226,7 @@ impl Directory {
         (!is_known).then(|| "its view of the cluster has not got as far as its own session".into())
     }
 
-    /// What this node's sessions have been through.
+    /// Statistics of this node's sessions.
     pub fn session_figures(&self) -> SessionFigures {
         let until = self.session().filter(|s| !s.is_dead()).map(|s| s.valid_until());
         self.counters.read(self.deps.clock.boottime(), until)
@@ -239,7 +242,7 @@ impl Directory {
     ///
     /// Cancel safety: may be dropped at any time.
     pub async fn accepts_from(&self, session: SessionId) -> bool {
-        let limit = self.deps.clock.boottime().after(NEWS_WAIT);
+        let limit = self.deps.clock.boottime().after(NEW_SESSION_WAIT);
         let mut revision = tokio::time::interval(Duration::from_millis(20));
         loop {
             match self.view().session_state(session) {
@@ -272,19 +275,19 @@ impl Directory {
                 }
                 let mine = self.view().shards_of(id);
                 self.feed_shards(&mine);
-                self.bump();
+                self.notify_changed();
             }
             KeeperEvent::Renewed { session, reserved_ms } => self.ids.reserved(session, reserved_ms),
             KeeperEvent::Frozen(session) => {
                 if let Some(residents) = self.residents() {
                     self.spawn("directory-session-frozen", async move { residents.session_frozen(session) });
                 }
-                self.bump();
+                self.notify_changed();
             }
-            KeeperEvent::Thawed(_) => self.bump(),
+            KeeperEvent::Thawed(_) => self.notify_changed(),
             KeeperEvent::Ended(session) => self.end_session(session),
-            // Known before the renewal that rides on the same answer counts (R17); telling the others
-            // about it is not for the keeper's thread.
+            // Apply the ends before the renewal in the same answer counts (R17). Notifications run on a task, off the
+            // keeper's thread.
             KeeperEvent::EndedElsewhere { sessions, revision } => {
                 let delta = self.change_view(|view| view.apply_ended(&sessions, revision));
                 if let Some(me) = self.me.upgrade().filter(|_| delta.changed) {
@@ -308,8 +311,8 @@ impl Directory {
         }
     }
 
-    /// Drops everything done under a session of this node: its lease object first (R12), then what the
-    /// books know, then, on a task, the runtime's activations (R4, R28). Once per session.
+    /// Ends a session of this node, once: first its lease object (R12), then the books, and then, on a task, the
+    /// runtime's activations (R4, R28).
     pub(crate) fn end_session(&self, session: SessionId) {
         let current = self.session.load();
         let Some(lease) = current.as_ref().filter(|s| s.id() == session) else { return };
@@ -331,10 +334,10 @@ impl Directory {
         if let Some(residents) = self.residents() {
             self.spawn("directory-session-ended", async move { residents.session_ended(session) });
         }
-        self.bump();
+        self.notify_changed();
     }
 
-    /// Replaces the published view, then tells everyone whom the change concerns.
+    /// Replaces the published view, and notifies the parts that the change concerns.
     pub(crate) fn update_view(&self, change: impl FnOnce(&mut View) -> Delta) -> Delta {
         let delta = self.change_view(change);
         self.announce(&delta);
@@ -367,8 +370,8 @@ impl Directory {
         }
         self.feed_shards(&delta.shards);
         if delta.changed {
-            self.tell_ends();
-            self.bump();
+            self.wake_end_waiters();
+            self.notify_changed();
         }
     }
 
@@ -376,7 +379,7 @@ impl Directory {
     pub(crate) fn end_of(&self, session: SessionId) -> impl Future<Output = ()> + use<> {
         let mut ended =
             self.awaited.lock().entry(session).or_insert_with(|| watch::Sender::new(())).subscribe();
-        self.tell_ends();
+        self.wake_end_waiters();
         let me = self.me.upgrade();
         async move {
             // A directory that is dropped would drop the sender too.
@@ -385,14 +388,13 @@ impl Directory {
         }
     }
 
-    fn tell_ends(&self) {
+    fn wake_end_waiters(&self) {
         let view = self.view();
         self.awaited.lock().retain(|session, _| view.session_state(*session) != Liveness::Ended);
     }
 
-    /// Shows the shard book the rows as they are now. The view is read under the book's lock, so that the
-    /// book sees rows in the order of their revisions whoever brings them (R8); nobody takes the book's
-    /// lock while holding the view's.
+    /// Passes the current rows to the shard book. The view is read under the book's lock, so the book sees rows in
+    /// revision order whichever thread calls (R8). No code takes the book's lock while it holds the view's.
     fn feed_shards(&self, keys: &[ShardKey]) {
         if keys.is_empty() {
             return;
@@ -400,7 +402,7 @@ impl Directory {
         let effects: Vec<ShardEffect> = {
             let mut book = self.shards.write();
             let view = self.view();
-            // In an order of their own: maps give another one in every process, and effects are seen outside.
+            // Sorted, because hash maps have another order in every process, and the effects are visible outside.
             let keys: BTreeSet<_> = keys.iter().collect();
             keys.into_iter().flat_map(|key| book.row(key, view.shard(&key.0, key.1))).collect()
         };
@@ -430,8 +432,8 @@ impl Directory {
         self.deps.spawner.spawn(name, Box::pin(task));
     }
 
-    /// Wakes whoever is parked.
-    pub(crate) fn bump(&self) {
+    /// Wakes every parked call and waiter.
+    pub(crate) fn notify_changed(&self) {
         self.changes.fetch_add(1, Ordering::AcqRel);
         self.changed.send_replace(());
     }
@@ -441,8 +443,8 @@ impl Directory {
         self.changed.subscribe()
     }
 
-    /// Read before looking; where it is another after [`Directory::changes`], there is more to be seen.
-    pub(crate) fn changes_so_far(&self) -> u64 {
+    /// Read it before the state. If it differs after subscribing to [`Directory::changes`], a change was missed.
+    pub(crate) fn change_count(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
 

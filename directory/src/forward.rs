@@ -9,8 +9,8 @@ use crate::{
     locate::{Target, peer_id},
     owners::Carried,
     peer::Sent,
-    trip::{Tried, Trip, fail, sender_has_ended},
-    wish::Wish,
+    trip::{FirstAttempt, Trip, fail, sender_has_ended},
+    wish::PlacementRequest,
 };
 
 /// Carries `envelope` to its grain; ends at the latest shortly after its deadline.
@@ -34,13 +34,13 @@ fn start<T>(
     version: Option<u32>,
     end: impl FnOnce(Outcome, Option<SessionId>) -> T + Send + 'static,
 ) -> BoxFuture<'static, T> {
-    let seen = directory.changes_so_far();
+    let seen = directory.change_count();
     let now = directory.deps.clock.boottime();
     if envelope.deadline > now
         && !sender_has_ended(&directory, &envelope)
         && let Target::Peer { peer, grant } = directory.locate(
             &envelope.target,
-            Wish { avoid: &[], version, callers: envelope.chain.frames() },
+            PlacementRequest { avoid: &[], version, callers: envelope.chain.frames() },
             now,
         )
     {
@@ -51,7 +51,8 @@ fn start<T>(
                 outcome @ (Ok(_) | Err(CallError::App(_))) => (outcome, Some(peer.session)),
                 // Boxed: most calls are answered at the first try, and need no room for others.
                 outcome => {
-                    Box::pin(travel(directory, envelope, version, Some(Tried { peer, outcome, seen }))).await
+                    Box::pin(travel(directory, envelope, version, Some(FirstAttempt { peer, outcome, seen })))
+                        .await
                 }
             };
             end(outcome, by)
@@ -83,7 +84,7 @@ pub(crate) fn send_to(directory: &Directory, holder: SessionId, envelope: &mut E
     if envelope.deadline <= now || sender_has_ended(directory, envelope) {
         return None;
     }
-    let (peer, grant) = match directory.locate(&envelope.target, Wish::default(), now) {
+    let (peer, grant) = match directory.locate(&envelope.target, PlacementRequest::default(), now) {
         Target::Peer { peer, grant } if peer.session == holder => (peer, grant),
         Target::NoSession => return None,
         Target::Peer { .. }
@@ -106,7 +107,7 @@ async fn travel(
     directory: Arc<Directory>,
     envelope: Envelope,
     version: Option<u32>,
-    tried: Option<Tried>,
+    tried: Option<FirstAttempt>,
 ) -> (Outcome, Option<SessionId>) {
     let target = envelope.target.clone();
     let mut trip = Trip::new(&directory, envelope, version);

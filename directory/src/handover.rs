@@ -20,13 +20,12 @@ use crate::{
     shards::{ShardEffect, ShardKey, Stage},
 };
 
-/// This long before its end a leave stops waiting for the leader to ask for shards, and gives them back
-/// unasked.
-const UNASKED: Duration = Duration::from_secs(2);
-/// A leave looks at least this often whether its shards are gone.
-const LOOK: Duration = Duration::from_millis(50);
-/// A store that is not reached for so long hears of the drain when somebody asks for it again.
-const AGAIN: Duration = Duration::from_secs(30);
+/// This long before its deadline, a leave stops waiting for the leader's revokes and closes its shards itself.
+const FORCE_CLOSE_MARGIN: Duration = Duration::from_secs(2);
+/// A leave checks at least this often whether its shards are gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a draining node tries to report the drain for a new session. After that, the drain must be requested again.
+const DRAIN_REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a graceful leave left behind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,11 +48,11 @@ impl Directory {
         self.close(drained, until).await
     }
 
-    /// The first half of a leave: afterwards nothing runs here, but what has been decided may still be on
-    /// its way through the transport, under a session that is still valid.
+    /// The first half of a leave: ends activations and hands shards over. The session stays valid, so that answers
+    /// which are still in the transport can leave.
     pub async fn drain(&self, until: BootTime) -> Left {
         self.leaving().drain();
-        self.bump();
+        self.notify_changed();
         self.drained(until).await
     }
 
@@ -81,15 +80,15 @@ impl Directory {
         self.shard_hooks.listen(ty, listener);
     }
 
-    /// The node stops: from here on no drain is taken back.
+    /// Marks the node as stopping. Its drain can no longer be cancelled.
     pub fn depart(&self) {
         self.leaving().depart();
-        self.bump();
+        self.notify_changed();
     }
 
     async fn drained(&self, until: BootTime) -> Left {
         let Some(session) = self.session() else { return Left { activations: 0, shards: 0, closed: false } };
-        let is_noted = self.say(until, || self.deps.meta.drain(session.id())).await;
+        let is_noted = self.report_to_store(until, || self.deps.meta.drain(session.id())).await;
         let residents = self.residents();
         let activations = async {
             match &residents {
@@ -113,7 +112,7 @@ impl Directory {
         if self.leaving().departs() {
             return Err(STOPPING);
         }
-        match self.tell(until, || self.deps.meta.undrain(session.id())).await {
+        match self.retry_until(until, || self.deps.meta.undrain(session.id())).await {
             Some(Ok(())) => {}
             Some(Err(MetaError::SessionNotAlive(_))) => {
                 return Err("its session has ended meanwhile; look again");
@@ -126,22 +125,22 @@ impl Directory {
             }
         }
         let back = self.leaving().undrain();
-        self.bump();
+        self.notify_changed();
         if back {
             return Ok(());
         }
         // It began to stop meanwhile: the store is told once more.
-        self.say(until, || self.deps.meta.drain(session.id())).await;
+        self.report_to_store(until, || self.deps.meta.drain(session.id())).await;
         Err(STOPPING)
     }
 
-    /// A node that drains has a new session, which the store takes for one that takes part.
+    /// Reports the drain again for a new session, which the store would otherwise choose for grains and shards.
     pub(crate) fn drain_again(&self, session: SessionId) {
         let Some(me) = self.me.upgrade() else { return };
         self.spawn("directory-drain-again", async move {
-            let until = me.deps.clock.boottime().after(AGAIN);
+            let until = me.deps.clock.boottime().after(DRAIN_REPORT_TIMEOUT);
             if me.is_leaving() {
-                me.say(until, || me.deps.meta.drain(session)).await;
+                me.report_to_store(until, || me.deps.meta.drain(session)).await;
             }
         });
     }
@@ -156,7 +155,7 @@ impl Directory {
             return drained;
         }
         session.end();
-        // Once more: a drain that was taken back for a moment, or a shard that came late, has begun something.
+        // Check again behind the fence: a briefly cancelled drain or a late shard may have started something.
         let left = self.residents().map_or(0, |r| r.activations());
         let held = self.shards.read().all().count();
         if left > 0 || held > 0 {
@@ -167,17 +166,17 @@ impl Directory {
                 closed: false,
             };
         }
-        let closed = self.say(until, || self.deps.meta.close(session.id())).await;
+        let closed = self.report_to_store(until, || self.deps.meta.close(session.id())).await;
         self.end_session(session.id());
         Left { closed, ..drained }
     }
 
-    /// Tells the store something about a session; true also if that has ended.
-    async fn say<'a, F>(&'a self, until: BootTime, request: F) -> bool
+    /// Reports a step of the leave to the store. True if the store has applied it, or the session has ended.
+    async fn report_to_store<'a, F>(&'a self, until: BootTime, request: F) -> bool
     where
         F: Fn() -> millet_core::BoxFuture<'a, Result<(), MetaError>>,
     {
-        match self.tell(until, request).await {
+        match self.retry_until(until, request).await {
             Some(Ok(()) | Err(MetaError::SessionNotAlive(_))) => true,
             Some(Err(MetaError::Refused(why))) => {
                 tracing::warn!(why, "the metadata store refused a step of the leave");
@@ -187,8 +186,8 @@ impl Directory {
         }
     }
 
-    /// Repeats a request until it is answered, at the longest until `until`; `None`: it was not.
-    async fn tell<'a, F>(&'a self, until: BootTime, request: F) -> Option<Result<(), MetaError>>
+    /// Retries a request until it is answered. `None` if `until` comes first.
+    async fn retry_until<'a, F>(&'a self, until: BootTime, request: F) -> Option<Result<(), MetaError>>
     where
         F: Fn() -> millet_core::BoxFuture<'a, Result<(), MetaError>>,
     {
@@ -208,15 +207,15 @@ impl Directory {
         }
     }
 
-    /// Waits until the leader has asked for every shard and got it; what nobody else can take, and what
-    /// is left near the end, is closed unasked. Returns how many remain. `is_noted`: the store knows of the drain.
+    /// Waits until the leader has revoked every shard. Closes a shard without a revoke if no other node can take it, or
+    /// the deadline is near. Returns how many remain. `is_noted`: the store knows of the drain.
     async fn hand_over(&self, session: &SessionLease, is_noted: bool, until: BootTime) -> usize {
         let mut changes = self.changes();
         loop {
             changes.mark_unchanged();
             let now = self.deps.clock.boottime();
             let view = self.view();
-            let late = now.after(UNASKED) >= until;
+            let late = now.after(FORCE_CLOSE_MARGIN) >= until;
             let held: Vec<(ShardKey, Stage)> =
                 self.shards.read().all().map(|(key, stage, _)| (key.clone(), stage)).collect();
             // Until the watch shows the drain, it may still bring shards that were assigned before it.
@@ -235,7 +234,7 @@ impl Directory {
             }
             tokio::select! {
                 _ = changes.changed() => {}
-                () = tokio::time::sleep(LOOK.min(until.since(now))) => {}
+                () = tokio::time::sleep(POLL_INTERVAL.min(until.since(now))) => {}
             }
         }
     }
@@ -256,7 +255,7 @@ impl Directory {
             }
         }
         if changed {
-            self.bump();
+            self.notify_changed();
         }
     }
 
@@ -289,7 +288,7 @@ impl Directory {
                 let hooked = listener.zip(shard).filter(|_| opens);
                 hooked.map(|(listener, shard)| self.shard_hooks.acquire(listener, shard, self.stopped()))
             };
-            self.bump();
+            self.notify_changed();
             if let Some(hooks) = hooks {
                 self.deps.spawner.spawn("shard-hooks", hooks);
             }
@@ -335,7 +334,7 @@ impl Directory {
             book.closed(&key, grant, ended, row)
         };
         self.perform_shards(effects);
-        self.bump();
+        self.notify_changed();
     }
 
     async fn ack_shard(self: Arc<Self>, ack: ShardAck) {

@@ -28,19 +28,19 @@ use crate::{
     metadata::KeeperLink,
 };
 
-/// One request to a member is given up after this; a repeat under the same number is long under way.
+/// The timeout of one request to a member. Hedged sends have followed it long before.
 const REQUEST_LIMIT: Duration = Duration::from_secs(1);
 /// Requests under way to one member; at one repeat per 100 ms none is skipped before they time out.
 const PENDING_PER_MEMBER: usize = 12;
-/// The loop looks around at least this often, for the watchdog and for reports.
-const LOOK: Duration = Duration::from_millis(500);
+/// The loop wakes at least this often, for the watchdog and for reports.
+const MAX_SLEEP: Duration = Duration::from_millis(500);
 /// For this long after the start, a store without a leader is no fault: it may have started with this node.
 const FIRST_ELECTION: Duration = Duration::from_secs(1);
-/// So many keepalives at once keep the leader busy for a few milliseconds.
+/// Clusters of up to this size align their keepalives. So many at once keep the leader busy for a few milliseconds.
 const SMALL_CLUSTER: usize = 32;
-/// The watchdog counts at most this much per look: time in which the keeper did not run either (a
-/// suspended machine) is not held against the runtime.
-const LOOK_COUNTS: Duration = Duration::from_secs(1);
+/// The watchdog counts at most this much of a gap between two checks. If the keeper did not run either, as on a
+/// suspended machine, the runtime is not to blame.
+const MAX_COUNTED_GAP: Duration = Duration::from_secs(1);
 
 /// What the main runtime tells the keeper's thread. All plain atomics: neither side waits.
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ pub struct Vitals {
 }
 
 impl Vitals {
-    /// How far the watch is.
+    /// Reports the revision that the watch has reached.
     pub fn set_revision(&self, revision: Revision) {
         self.revision.fetch_max(revision.0, Ordering::AcqRel);
     }
@@ -66,7 +66,7 @@ impl Vitals {
         self.sessions.store(sessions, Ordering::Relaxed);
     }
 
-    /// The main runtime ran its probe task (R26), and this is its load and its wish for snowflakes.
+    /// Reports that the main runtime has run its probe task (R26), with its load and the snowflake time to reserve.
     pub fn beat(&self, activations: u64, reserve_ms: u64) {
         self.activations.store(activations, Ordering::Relaxed);
         self.reserve_ms.store(reserve_ms, Ordering::Relaxed);
@@ -187,7 +187,7 @@ pub async fn keeper_loop(
     let mut watchdog = Watchdog::new(driver.clock.boottime());
     while !vitals.is_stopped() {
         let now = driver.clock.boottime();
-        if watchdog.look(now, vitals.beats()) {
+        if watchdog.check(now, vitals.beats()) {
             driver.keeper.stop();
             let limit = limits::WATCHDOG;
             return fatal(format!(
@@ -198,7 +198,7 @@ pub async fn keeper_loop(
         driver.keeper.keep_step(vitals.is_cluster_small());
         let effects = driver.keeper.step(now);
         driver.perform(effects);
-        let wait = driver.keeper.next_wake().since(driver.clock.boottime()).min(LOOK);
+        let wait = driver.keeper.next_wake().since(driver.clock.boottime()).min(MAX_SLEEP);
         tokio::select! {
             Some(answer) = driver.answers.next(), if !driver.answers.is_empty() => driver.take(answer),
             () = tokio::time::sleep(wait) => {}
@@ -314,7 +314,7 @@ impl<F: Fn(KeeperEvent)> Driver<F> {
         let link = self.link.clone();
         self.answers.push(
             async move {
-                let result = limited(link.open(open)).await;
+                let result = with_timeout(link.open(open)).await;
                 Answer::Opened(attempt, result)
             }
             .boxed(),
@@ -330,7 +330,7 @@ impl<F: Fn(KeeperEvent)> Driver<F> {
         let (link, keepalive, number) = (self.link.clone(), keepalive.clone(), keepalive.number);
         self.answers.push(
             async move {
-                let result = limited(link.keepalive(member, keepalive)).await;
+                let result = with_timeout(link.keepalive(member, keepalive)).await;
                 Answer::Keepalive { member, number, result }
             }
             .boxed(),
@@ -338,36 +338,36 @@ impl<F: Fn(KeeperEvent)> Driver<F> {
     }
 }
 
-async fn limited<T>(request: millet_core::BoxFuture<'_, Result<T, MetaError>>) -> Result<T, MetaError> {
+async fn with_timeout<T>(request: millet_core::BoxFuture<'_, Result<T, MetaError>>) -> Result<T, MetaError> {
     tokio::time::timeout(REQUEST_LIMIT, request)
         .await
         .unwrap_or_else(|_| Err(MetaError::Unavailable(format!("no answer within {REQUEST_LIMIT:?}"))))
 }
 
-/// Counts how long the probe stood still.
+/// Measures how long the probe task has not run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Watchdog {
     probe: u64,
-    still: Duration,
-    looked: BootTime,
+    stalled_for: Duration,
+    checked_at: BootTime,
 }
 
 impl Watchdog {
     fn new(now: BootTime) -> Self {
-        Self { probe: 0, still: Duration::ZERO, looked: now }
+        Self { probe: 0, stalled_for: Duration::ZERO, checked_at: now }
     }
 
     /// Whether the probe has stood still for [`limits::WATCHDOG`] of the keeper's own running time.
-    fn look(&mut self, now: BootTime, probe: u64) -> bool {
-        let passed = now.since(self.looked).min(LOOK_COUNTS);
-        self.looked = now;
+    fn check(&mut self, now: BootTime, probe: u64) -> bool {
+        let passed = now.since(self.checked_at).min(MAX_COUNTED_GAP);
+        self.checked_at = now;
         if probe == self.probe {
-            self.still += passed;
+            self.stalled_for += passed;
         } else {
             self.probe = probe;
-            self.still = Duration::ZERO;
+            self.stalled_for = Duration::ZERO;
         }
-        self.still >= limits::WATCHDOG
+        self.stalled_for >= limits::WATCHDOG
     }
 }
 
@@ -381,14 +381,14 @@ mod tests {
         let mut now = BootTime(0);
         let mut dog = Watchdog::new(now);
         for probe in 1..=300 {
-            now = now.after(LOOK);
-            assert!(!dog.look(now, probe), "probes run");
+            now = now.after(MAX_SLEEP);
+            assert!(!dog.check(now, probe), "probes run");
         }
         now = now.after(Duration::from_secs(3600));
-        assert!(!dog.look(now, 300), "the machine slept");
+        assert!(!dog.check(now, 300), "the machine slept");
         let bites = (0..200).take_while(|_| {
-            now = now.after(LOOK);
-            !dog.look(now, 300)
+            now = now.after(MAX_SLEEP);
+            !dog.check(now, 300)
         });
         assert_eq!(bites.count(), 17, "9 s after the one second that the sleep counted for");
     }

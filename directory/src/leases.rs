@@ -1,9 +1,24 @@
-//! The holder's book of leased grains: which grants have been given up, and which requests are under
-//! way (R1, R30). Pure.
+//! Keeps a node from using a grain's lease after it has given that lease up (R1, R30). Pure.
 //!
-//! It remembers no held lease: a claim is with the activation that uses it, and asking the metadata
-//! store again for a lease that is already this session's returns the same grant, which is adopted
-//! (R30). So it holds only grains with a request under way, whatever the node hosts.
+//! Acquires and releases travel separately, so the metadata store can apply them in either order. An acquire of a lease
+//! that the session already holds returns the same grant. Together, that could give a grain two owners:
+//!
+//! ```text
+//! node   queues Release(grant 5); an Acquire of the same grain is in flight
+//! store  applies the Acquire first: Granted(5)
+//! store  applies the Release, and grants 6 to another node
+//! node   receives Granted(5), and must not use it
+//! ```
+//!
+//! So the book keeps a high-water mark for each grain: the highest grant given up. A *hand-back* is a release or a
+//! move.
+//!
+//! Invariants:
+//!
+//! - The mark is set before the hand-back is sent. A grant at or below it becomes `Retry`.
+//! - The mark stays until the hand-back is answered, and every acquire that was sent before that answer has ended.
+//! - The book has only grains with a request in flight, however many the node hosts. A held lease is recorded by its
+//!   activation's claim alone. If the node has lost track of one, the next acquire adopts its grant (R30).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +58,7 @@ impl LeaseBook {
         *self = Self { session, grains: BTreeMap::new(), counter: self.counter };
     }
 
-    /// A session has ended. Whoever hears of it late may find the next one's book: that one stays.
+    /// Clears the book of a session that has ended. A late call leaves the next session's book alone.
     pub fn ended(&mut self, session: SessionId) {
         if self.session == Some(session) {
             self.session(None);

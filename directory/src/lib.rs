@@ -1,9 +1,39 @@
-//! The call path: finds the owner of a grain, and follows it when it moves.
+//! The grain directory: finds the node that owns a grain, sends calls there, and tracks what this node owns.
 //!
-//! `locate` decides where a call goes, and `place` where a new grain does, with the loads of `census`. `forward` carries it there, `trip` follows `Moved`, `keeper` keeps
-//! the node's session, `view` is the cluster as the watch stream tells it, `leases` and `shards` hold
-//! what this node owns and has given up (R1, R8). This crate knows no tonic, no Raft and no activation:
-//! it reaches them through [`Meta`], [`Peers`] and [`Residents`].
+//! A grain may run on only one node at a time, and asking a consensus group for every call would be too slow. So
+//! ownership rests on *leases*, and routing on a cache that may be stale:
+//!
+//! - A node holds one *session* with the metadata store, and renews it with keepalives. All its leases, of single
+//!   grains or of whole shards, end with that session.
+//! - Each lease has a *grant*: a fencing token that rises with every new owner.
+//! - A caller guesses the owner from local data. A wrong guess is safe, because the receiver needs the lease to run the
+//!   call. Without it, the receiver answers `Moved`.
+//!
+//! Invariants:
+//!
+//! - Nothing is claimed without a valid session (R4, R7).
+//! - A grant that this node has given up is never used again (R1).
+//! - The view of the cluster never goes back in revision (R8, R17).
+//! - A call is resent only if its turn has not started (R13).
+//!
+//! Node A calls a leased grain that runs on node C:
+//!
+//! ```text
+//! A      has no cached route, so placement chooses B
+//! A → B  the call. B asks the metadata store for the lease: C holds it, with grant 7
+//! B → A  Moved { holder: C, grant: 7 }. A caches that route
+//! A → C  the call, which runs. Later calls go straight to C
+//! ```
+//!
+//! | part | pure rules and data | drivers |
+//! |---|---|---|
+//! | session | `keeper`, `keeper_table` | `keeper_loop` |
+//! | view of the cluster | `view` | `watch` |
+//! | ownership | `leases`, `shards` | `claims`, `handover` |
+//! | routing | `cache`, `placement` | `locate`, `place`, `forward`, `trip` |
+//!
+//! [`Directory`] holds the parts together. The crate knows no tonic, no Raft and no activations: it reaches them
+//! through [`Meta`], [`Peers`] and [`Residents`].
 
 mod backlog;
 pub mod cache;

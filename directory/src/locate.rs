@@ -1,5 +1,6 @@
-//! Where a call goes: the shard table for sharded types; the remembered route, else placement, for
-//! leased ones. Asks nobody; what it does not know costs one `Moved` hop.
+//! Chooses the node for a call, from local data only. A wrong guess costs a `Moved` hop.
+//!
+//! Sharded types use the shard table. Leased types use the route cache, or else placement (`place`).
 
 use millet_core::{
     BootTime, ErrorKind, GrainId, Grant, SessionId, ShardId, hash,
@@ -12,7 +13,7 @@ use crate::{
     setup::TypeConfig,
     shards::Stage,
     view::{Liveness, View},
-    wish::Wish,
+    wish::PlacementRequest,
 };
 
 /// Where to try a call; `P` says how a peer is named.
@@ -46,7 +47,7 @@ pub(crate) enum Target<P = PeerId> {
 }
 
 impl Target<&SessionInfo> {
-    /// For longer than the view is looked at.
+    /// A copy that outlives the borrow of the view.
     fn owned(self) -> Target {
         match self {
             Self::Here { grant } => Target::Here { grant },
@@ -61,10 +62,10 @@ impl Target<&SessionInfo> {
 
 impl Directory {
     /// Where to try `grain` first. The clock was read just before.
-    pub(crate) fn locate(&self, grain: &GrainId, wish: Wish<'_>, now: BootTime) -> Target {
+    pub(crate) fn locate(&self, grain: &GrainId, request: PlacementRequest<'_>, now: BootTime) -> Target {
         // The session first: the view is then as new as what renewed it (R17).
         let Some(mine) = self.session_at(now) else { return Target::NoSession };
-        self.locate_in(&self.glance(), mine, grain, wish).owned()
+        self.locate_in(&self.glance(), mine, grain, request).owned()
     }
 
     /// As `locate`, under the valid session `mine` and in a view taken after that was looked at.
@@ -73,7 +74,7 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        wish: Wish<'_>,
+        request: PlacementRequest<'_>,
     ) -> Target<&'v SessionInfo> {
         let row = match self.known_type(view, mine, grain) {
             Ok(row) => row,
@@ -82,9 +83,9 @@ impl Directory {
         match row.ownership {
             Ownership::Sharded { shards } => {
                 let shard = hash::shard_of(hash::grain_hash(grain), shards.max(1));
-                self.locate_shard(view, mine, grain, shard, wish)
+                self.locate_shard(view, mine, grain, shard, request)
             }
-            Ownership::Leased => self.locate_leased(view, mine, grain, wish),
+            Ownership::Leased => self.locate_leased(view, mine, grain, request),
         }
     }
 
@@ -119,20 +120,20 @@ impl Directory {
         mine: SessionId,
         grain: &GrainId,
         shard: ShardId,
-        wish: Wish<'_>,
+        request: PlacementRequest<'_>,
     ) -> Target<&'v SessionInfo> {
         let Some((holder, grant)) = view.shard_holder(&grain.ty, shard) else {
             let why = format!("shard {shard} of {} has no owner", grain.ty);
             return self.wait_for_another(view, mine, grain, why);
         };
-        if let Some(version) = self.lacks(view, holder.id, grain, wish) {
+        if let Some(version) = self.lacks(view, holder.id, grain, request) {
             return Target::Wait(format!(
                 "the owner of shard {shard} does not serve version {version} of {}",
                 grain.ty
             ));
         }
         if self.pauses.has_any()
-            && self.pauses.holds(&grain.ty, grant.generation, wish.callers, &*self.deps.clock)
+            && self.pauses.holds(&grain.ty, grant.generation, request.callers, &*self.deps.clock)
         {
             return Target::Wait(format!("the number of shards of {} is changing", grain.ty));
         }
@@ -156,14 +157,14 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        wish: Wish<'_>,
+        request: PlacementRequest<'_>,
     ) -> Target<&'v SessionInfo> {
         if let Some(route) = self.routes.find(grain) {
             match view.session_state(route.session) {
-                Liveness::Alive(s) if s.id == mine && wish.version.is_none() => {
+                Liveness::Alive(s) if s.id == mine && request.version.is_none() => {
                     return Target::Here { grant: Some(route.grant) };
                 }
-                Liveness::Alive(s) if self.lacks(view, s.id, grain, wish).is_some() => {
+                Liveness::Alive(s) if self.lacks(view, s.id, grain, request).is_some() => {
                     return Target::Unfit { holder: s.id, grant: route.grant };
                 }
                 Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
@@ -177,17 +178,23 @@ impl Directory {
                 Liveness::Ended => self.routes.forget(grain, route.grant),
             }
         }
-        self.place(view, mine, grain, wish)
+        self.place(view, mine, grain, request)
     }
 
     /// The version that a call needs, if the holder does not serve it.
-    fn lacks(&self, view: &View, holder: SessionId, grain: &GrainId, wish: Wish<'_>) -> Option<u32> {
-        let needed = wish.version_in(view, &grain.ty).or_else(|| self.known.get(&grain.ty)?.version);
+    fn lacks(
+        &self,
+        view: &View,
+        holder: SessionId,
+        grain: &GrainId,
+        request: PlacementRequest<'_>,
+    ) -> Option<u32> {
+        let needed = request.version_in(view, &grain.ty).or_else(|| self.known.get(&grain.ty)?.version);
         needed.filter(|version| !view.offer(holder, &grain.ty).serves(*version))
     }
 
-    /// Waits for a node that may host the grain. A node that stops does so for those that are there: a grain that calls
-    /// another one at its own end would hold it up until the call's deadline.
+    /// Waits for a node that may host the grain. A stopping node refuses instead if no other host exists: a grain that
+    /// calls another while it ends would hold up the stop until the call's deadline.
     pub(crate) fn wait_for_another<'v>(
         &self,
         view: &View,

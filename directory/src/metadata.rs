@@ -8,7 +8,7 @@ use millet_core::{
     model::{Keepalive, KeepaliveAnswer, OpenSession, OpenedSession, Watched},
 };
 
-/// What became of a shard acknowledgement.
+/// An owner's answer to the revoke of a shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShardAck {
     /// The grain type that the shard belongs to.

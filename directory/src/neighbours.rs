@@ -1,4 +1,5 @@
-//! What stored work must know of the other nodes: which have died (T17), and whether all derive request ids alike (T14).
+//! Facts about other nodes that stored work needs: which have died (T17), and whether all derive request ids alike
+//! (T14).
 
 use millet_core::{
     GrainType,

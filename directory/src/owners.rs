@@ -287,13 +287,13 @@ pub trait Residents: Send + Sync + 'static {
     /// lane's: see `overdue`.
     fn deliver(&self, calls: Vec<(u64, Envelope)>, to: &Arc<dyn Answers>);
 
-    /// What a call to `grain` hears that was delivered at `since` and has no answer at its deadline.
+    /// The error for a call to `grain` that was delivered at `since` and has no answer at its deadline.
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
 }
 
-/// Who hears how calls end that were [delivered](Residents::deliver).
+/// Receives the outcomes of [delivered](Residents::deliver) calls.
 pub trait Answers: Send + Sync + 'static {
-    /// Call `id` has ended; an error that names no grain is the called one's. Said once for each call, by whatever
-    /// thread ran its turn: nothing waits here. True if that woke a task, which this thread may now keep from running.
+    /// Reports the outcome of call `id`, once, on the thread that ran its turn. It must not block. An error that names
+    /// no grain is the called grain's. True if it has woken a task, which this thread may now keep from running.
     fn answer(&self, id: u64, outcome: Outcome) -> bool;
 }

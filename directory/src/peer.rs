@@ -41,13 +41,13 @@ pub trait Peers: Send + Sync + 'static {
 /// A call on its way to a peer: waits for its outcome. Every call between nodes has one, so it is no boxed future.
 pub struct Sent {
     answer: Result<oneshot::Receiver<Outcome>, Option<PlatformError>>,
-    /// Who keeps a place for it, under which number.
+    /// The table of pending calls that has this call, and its id there.
     place: Option<(Arc<dyn Places>, u64)>,
 }
 
-/// Whoever keeps a place for each call that waits for its outcome.
+/// A table of pending calls.
 pub trait Places: Send + Sync {
-    /// Nobody waits for this one any more.
+    /// Removes a call whose caller has stopped waiting.
     fn give_back(&self, id: u64);
 }
 

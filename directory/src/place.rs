@@ -9,12 +9,13 @@ use crate::{
     locate::{Target, no_session},
     placement::{Filter, Host, Known, Placement, first_on_ring},
     view::View,
-    wish::Wish,
+    wish::PlacementRequest,
 };
 
 impl Directory {
-    /// What this build knows of a type; for one whose code it does not have, what the hosts say.
-    pub(crate) fn wishes(&self, view: &View, ty: &GrainType) -> (Placement, Option<u32>) {
+    /// A type's placement, and the version that calls need. Without the type's code, the placement is the one that
+    /// hosts offer.
+    pub(crate) fn placement_and_version(&self, view: &View, ty: &GrainType) -> (Placement, Option<u32>) {
         let Known { placement, version } = self.known.get(ty).copied().unwrap_or_default();
         let offered =
             || view.offers(ty).next_back().map_or(Placement::Hash, |(_, o)| Placement::of(o.spread));
@@ -27,10 +28,10 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        wish: Wish<'_>,
+        request: PlacementRequest<'_>,
     ) -> Target<&'v SessionInfo> {
-        let (placement, own_version) = self.wishes(view, &grain.ty);
-        let (version, avoid) = (wish.version_in(view, &grain.ty).or(own_version), wish.avoid);
+        let (placement, own_version) = self.placement_and_version(view, &grain.ty);
+        let (version, avoid) = (request.version_in(view, &grain.ty).or(own_version), request.avoid);
         let with_mine;
         let avoid = match self.is_leaving() {
             true => {
@@ -74,9 +75,9 @@ impl Directory {
     }
 
     /// The session that placement chooses now, or why there is none.
-    pub(crate) fn chosen(&self, grain: &GrainId, wish: Wish<'_>) -> Result<SessionId, String> {
+    pub(crate) fn chosen(&self, grain: &GrainId, request: PlacementRequest<'_>) -> Result<SessionId, String> {
         let mine = self.living_session().ok_or_else(no_session)?;
-        match self.place(&self.glance(), mine, grain, wish) {
+        match self.place(&self.glance(), mine, grain, request) {
             Target::Here { .. } => Ok(mine),
             Target::Peer { peer, .. } => Ok(peer.id),
             Target::Wait(why) => Err(why),
@@ -85,8 +86,8 @@ impl Directory {
         }
     }
 
-    /// A call looks twice whether its grain belongs here. Both looks must agree, or this node would get twice its share.
-    /// So a grain's bits change only with the salt.
+    /// The random bits for a choice. A call checks twice whether its grain belongs here. Both checks must agree, or
+    /// this node would get twice its share. So a grain's bits change only with the salt.
     fn random(&self, placement: Placement, grain: &GrainId) -> u64 {
         match placement {
             Placement::Pool(_) => self.deps.entropy.next_u64(),

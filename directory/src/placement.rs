@@ -106,7 +106,7 @@ fn candidates(hosts: &[Host]) -> Vec<Candidate> {
     hosts.iter().map(|host| Candidate { node: host.node, load: host.load }).collect()
 }
 
-/// To whom the local host gives how many grains in one round of evening out, at most `most` in all.
+/// One round of rebalancing: how many grains the local host moves to each other host, at most `most` in all.
 pub fn even_out(hosts: &[Host], most: u64) -> Vec<(Host, u64)> {
     let Some(local) = hosts.iter().find(|host| host.is_local) else { return Vec::new() };
     let host = |(node, count)| Some((hosts.iter().find(|host| host.node == node)?.clone(), count));

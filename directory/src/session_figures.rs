@@ -1,4 +1,4 @@
-//! What the own session has been through: counted as the keeper tells it, read by whoever watches the node.
+//! Statistics of this node's sessions, counted from the keeper's events: renewals, freezes and ends.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -24,7 +24,7 @@ pub(crate) struct SessionCounters {
     ended: AtomicU64,
 }
 
-/// What this node's sessions have been through since its start.
+/// Statistics of this node's sessions since its start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct SessionFigures {

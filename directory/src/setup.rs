@@ -1,4 +1,4 @@
-//! What a directory is made from.
+//! The dependencies and the settings of a directory.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use millet_core::{
 
 use crate::{metadata::Meta, peer::Peers, placement::Placement};
 
-/// What the directory works with.
+/// The directory's dependencies.
 #[derive(Clone)]
 pub struct Deps {
     /// The metadata store.
@@ -37,7 +37,7 @@ pub struct TypeConfig {
     pub placement: Placement,
 }
 
-/// What a directory is told once.
+/// A directory's settings.
 #[derive(Clone, Debug)]
 pub struct DirectoryConfig {
     /// The id of this node.

@@ -1,8 +1,26 @@
-//! The holder's book of shards (R8): what is assigned to this node's session, what of it is open, what
-//! is being handed over, and what has been given up for ever (R1). Pure.
+//! This node's side of the shard hand-over: which shards it holds, and which it has given up for good (R8, R1). Pure.
 //!
-//! Assigned → opening (one `open_shard` on the state store) → open; Revoking → closing → an ack that
-//! names the grant given up, or "refused" after the revoke bound. The end of the session drops all.
+//! A shard is a lease on many grains, which the metadata leader assigns and revokes. The old owner must stop before the
+//! new one starts. So a move has two phases: the leader revokes, and the owner acknowledges when the shard's
+//! activations have ended.
+//!
+//! ```text
+//! the shard's row    stage     effect
+//! Assigned(grant 5)  Opening   Open: raise the shard's floor in the state store, which fences earlier owners
+//!                    Open      grains may be activated
+//! Revoking(grant 5)  Closing   Close: end the activations
+//!                    -         Ack(grant 5, given up)
+//! ```
+//!
+//! If the activations outlast the revoke bound, the ack says "refused", and the shard is open again.
+//!
+//! Invariants:
+//!
+//! - A shard is open only after its floor is raised (R2).
+//! - An ack names its grant, so a delayed copy cannot release a later one (R8).
+//! - A grant that was given up never opens again, whatever a stale row says (R1).
+//! - If the store takes an open shard away, its activations end before a later grant of it opens here.
+//! - The end of the session drops all shards.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +31,7 @@ use crate::metadata::ShardAck;
 /// Names one shard: its grain type and its number.
 pub type ShardKey = (GrainType, ShardId);
 
-/// How far a shard that is assigned here has come.
+/// The stage of a shard that is assigned to this node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Stage {
     /// `open_shard` is under way: nothing runs yet.
@@ -70,14 +88,14 @@ impl ShardBook {
         *self = Self { session, ..Self::default() };
     }
 
-    /// A session has ended. Whoever hears of it late may find the next one's book: that one stays.
+    /// Clears the book of a session that has ended. A late call leaves the next session's book alone.
     pub fn ended(&mut self, session: SessionId) {
         if self.session == Some(session) {
             self.session(None);
         }
     }
 
-    /// How a shard stands here, and under which grant.
+    /// A shard's stage on this node, and its grant.
     pub fn stage(&self, key: &ShardKey) -> Option<(Stage, Grant)> {
         self.slots.get(key).map(|s| (s.stage, s.grant))
     }
@@ -95,7 +113,7 @@ impl ShardBook {
         self.slots.iter().map(|(key, slot)| (key, slot.stage, slot.grant))
     }
 
-    /// The shard's row, as the view has it now. The view never goes back in revision.
+    /// Applies the shard's current row from the view, which never goes back in revision.
     pub fn row(&mut self, key: &ShardKey, row: ShardState) -> Vec<ShardEffect> {
         debug_assert!(self.session.is_some() || self.slots.is_empty(), "no shard is held without a session");
         debug_assert!(
@@ -114,10 +132,11 @@ impl ShardBook {
     pub fn opened(&mut self, key: &ShardKey, grant: Grant, ok: bool) {
         if let Some(slot) = self.slots.get_mut(key).filter(|s| s.grant == grant && s.stage == Stage::Opening)
         {
+            debug_assert!(!slot.taken, "a shard that was taken away does not open");
             if ok {
                 slot.stage = Stage::Open;
             } else {
-                self.mark(key, grant);
+                self.mark_given_up(key, grant);
             }
         }
     }
@@ -131,23 +150,23 @@ impl ShardBook {
         };
         match (ended, slot.taken) {
             (true, false) => {
-                self.mark(key, grant);
+                self.mark_given_up(key, grant);
                 vec![ack(key, session, grant, true)]
             }
             (false, false) => {
                 slot.stage = Stage::Open;
                 vec![ack(key, session, grant, false)]
             }
-            // Taken away: it is dead, ended or not; what is assigned by now may begin after it ended.
+            // The grant was taken away, so nothing is acked. A later grant may open once the activations have ended.
             (true, true) => {
-                self.mark(key, grant);
+                self.mark_given_up(key, grant);
                 self.row(key, row)
             }
             (false, true) => vec![ShardEffect::Close { key: key.clone(), grant }],
         }
     }
 
-    /// Closes a shard of its own accord, for a leave with nobody to hand it to.
+    /// Closes a shard without a revoke, in a leave that cannot wait for one.
     pub fn close_now(&mut self, key: &ShardKey) -> Vec<ShardEffect> {
         match self.slots.get_mut(key) {
             Some(slot) if slot.stage == Stage::Open => {
@@ -156,7 +175,7 @@ impl ShardBook {
             }
             Some(slot) if slot.stage == Stage::Opening => {
                 let grant = slot.grant;
-                self.mark(key, grant);
+                self.mark_given_up(key, grant);
                 self.session.map(|s| ack(key, s, grant, true)).into_iter().collect()
             }
             Some(_) | None => Vec::new(),
@@ -179,6 +198,10 @@ impl ShardBook {
                 Vec::new()
             }
             Some(_) | None => {
+                debug_assert!(
+                    self.slots.get(key).is_none_or(|slot| slot.stage == Stage::Opening),
+                    "a new grant replaces only one under which nothing runs"
+                );
                 self.slots.insert(key.clone(), Slot { stage: Stage::Opening, grant, taken: false });
                 vec![ShardEffect::Open { key: key.clone(), grant, session }]
             }
@@ -202,7 +225,7 @@ impl ShardBook {
             }
             // Nothing runs under it: given up at once.
             Some(_) | None => {
-                self.mark(key, grant);
+                self.mark_given_up(key, grant);
                 vec![ack(key, session, grant, true)]
             }
         }
@@ -215,7 +238,7 @@ impl ShardBook {
             Some(slot) => match slot.stage {
                 Stage::Opening => {
                     let grant = slot.grant;
-                    self.mark(key, grant);
+                    self.mark_given_up(key, grant);
                     Vec::new()
                 }
                 Stage::Open => {
@@ -235,7 +258,8 @@ impl ShardBook {
         self.given_up.get(key).is_some_and(|mark| grant <= *mark)
     }
 
-    fn mark(&mut self, key: &ShardKey, grant: Grant) {
+    /// Drops the shard's slot, and raises its high-water mark to `grant` (R1).
+    fn mark_given_up(&mut self, key: &ShardKey, grant: Grant) {
         debug_assert!(
             self.slots.get(key).is_none_or(|slot| slot.stage != Stage::Open),
             "an open shard closes before it is given up"

@@ -1,9 +1,10 @@
-//! Cluster-wide unique ids in Twitter's layout: 41 bits of milliseconds, 10 of worker, 12 of sequence.
+//! Cluster-wide unique ids in Twitter's Snowflake layout: 41 bits of milliseconds, 10 of worker, 12 of sequence.
 //!
-//! The worker is leased with the session, and an id is issued only while that session is valid and its
-//! millisecond is reserved in the store (R33): no duplicate under clock steps, restarts or lost leases.
-//! The `ferroid` crate was looked at: its generators read time inside, where the reservation can not be
-//! checked with the same read, and refuse when a clock steps back; forty lines of our own do both.
+//! The worker id is leased with the session. An id is issued only while that session is valid, and its millisecond is
+//! reserved in the metadata store (R33). So clock steps, restarts and lost leases cause no duplicates.
+//!
+//! The `ferroid` crate does not fit. Its generators read the time themselves, so the reservation cannot be checked
+//! against the same read, and they refuse when the clock steps back.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +19,7 @@ const WORKERS: u16 = 1024;
 const SEQUENCE: u16 = 4096;
 const MILLIS: u64 = 1 << 41;
 
-/// Why no id was issued. All pass; retry with back-off.
+/// Why no id was issued. Retry with backoff.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoId {
     /// No session, a frozen one, or an ended one.
@@ -57,7 +58,7 @@ struct Issuer {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Sequence {
     worker: Option<u16>,
-    /// The millisecond of the last id; nothing at or below it starts anew.
+    /// The millisecond of the last id. The sequence restarts only in a later one.
     last_ms: u64,
     /// Ids issued in it.
     used: u16,
@@ -126,6 +127,8 @@ impl Sequence {
         }
         let since =
             ms.checked_sub(SNOWFLAKE_EPOCH_MS).filter(|s| *s < MILLIS).ok_or(NoId::BadClock { wall_ms })?;
+        debug_assert!(used < SEQUENCE, "the sequence fits its 12 bits");
+        debug_assert!((ms, used) >= (self.last_ms, self.used), "ids rise");
         (self.last_ms, self.used) = (ms, used + 1);
         Ok(since << 22 | u64::from(worker) << 12 | u64::from(used))
     }

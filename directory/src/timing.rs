@@ -1,6 +1,6 @@
-//! The numbers a session lives by, and the start-up check that they fit together.
+//! The timing settings of sessions, and the start-up check that a session outlasts a metadata failover.
 //!
-//! Pure. Config calls [`SessionTiming::check`]; the reasons stand in docs/config.md.
+//! Pure. Config calls [`SessionTiming::check`]; docs/config.md gives the reasons.
 
 use std::time::Duration;
 

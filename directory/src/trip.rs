@@ -1,8 +1,19 @@
-//! Follows a grain until it has taken a call.
+//! The retry loop of one call: follows redirects until the grain's owner takes the call.
 //!
-//! Only `Moved` and `Fenced` are resent (R13, R30): twice, then once more after asking the metadata
-//! store. What was surely not sent, because the holder can not be reached, waits for the holder or for
-//! the end of its session (R26). Everything ends at the caller's deadline (G5).
+//! A route can be stale, an owner unreachable, and a shard in the middle of a move. A retry must never run a turn
+//! twice, so only errors that promise that the turn has not started lead to one (R13).
+//!
+//! | the attempt ends with | next step |
+//! |---|---|
+//! | `Moved` to a higher grant | follow the hint, at most twice; then ask the metadata store, and try once more (R30) |
+//! | `Fenced`, or another `Moved` | ask the metadata store |
+//! | either, for a sharded type | wait for the shard table to change, or for the backoff |
+//! | not sent: the peer is unreachable | retry with backoff, and at once when the peer's session ends (R26) |
+//! | `Unavailable` from a frozen node | retry for as long as a metadata failover takes (R4) |
+//! | anything else, `Unknown` included | return it to the caller |
+//!
+//! Retries never extend the caller's deadline (G5). `forward` makes the first attempt at a peer itself, so most calls
+//! need no `Trip`.
 
 use std::time::Duration;
 
@@ -20,17 +31,17 @@ use crate::{
     peer::PeerId,
     placement::BACKOFF,
     view::Liveness,
-    wish::Wish,
+    wish::PlacementRequest,
 };
 
 /// A frozen node, this one or the callee's, may thaw: calls wait for one metadata failover (G3), then
 /// answer `Unavailable` (R4).
 const FROZEN_PATIENCE: Duration = Duration::from_millis(2500);
-/// The runtime ends calls at their deadline itself; this long after it the call path does (G5).
+/// The runtime ends a call at its deadline. If it has not done so this much later, the call path does (G5).
 const GRACE: Duration = Duration::from_millis(500);
 
 /// The result of a call's first try.
-pub(crate) struct Tried {
+pub(crate) struct FirstAttempt {
     pub(crate) peer: PeerId,
     pub(crate) outcome: Outcome,
     /// The number of changes of the view before the try.
@@ -41,11 +52,11 @@ pub(crate) struct Tried {
 pub(crate) struct Trip<'d> {
     directory: &'d Directory,
     envelope: Envelope,
-    /// See [`Wish::version`].
+    /// See [`PlacementRequest::version`].
     version: Option<u32>,
     /// `None` if the last try was on this node.
     pub(crate) last_peer: Option<SessionId>,
-    /// Changes of the view when it was last looked at.
+    /// The directory's change count before the last attempt.
     seen: u64,
     /// `Moved` and `Fenced` followed since the metadata store was last asked or the holder ended.
     hops: u32,
@@ -53,7 +64,8 @@ pub(crate) struct Trip<'d> {
     asked: bool,
     /// Sessions that placement should not choose again while there are others.
     avoid: Vec<SessionId>,
-    /// Sessions that said they are leaving or full: they hold nothing, whatever others still say.
+    /// Sessions that have refused the grain because they are leaving or full. A hint that names one is not followed at
+    /// once.
     leaving: Vec<SessionId>,
     backoff: Backoff,
     /// Why the call has not been delivered yet.
@@ -93,10 +105,10 @@ impl<'d> Trip<'d> {
         }
     }
 
-    pub(crate) async fn run(&mut self, mut tried: Option<Tried>) -> Outcome {
+    pub(crate) async fn run(&mut self, mut tried: Option<FirstAttempt>) -> Outcome {
         loop {
             let next = match tried.take() {
-                Some(Tried { peer, outcome, seen }) => {
+                Some(FirstAttempt { peer, outcome, seen }) => {
                     self.seen = seen;
                     self.answered(peer, outcome).await
                 }
@@ -106,7 +118,7 @@ impl<'d> Trip<'d> {
                 Next::Done(outcome) => return outcome,
                 Next::Again => {}
                 Next::Park(_) | Next::Unreachable(_) if self.has_waited_enough() => {
-                    return fail(self.too_late());
+                    return fail(self.deadline_error());
                 }
                 Next::Park(why) => {
                     self.waiting_for = Some(why);
@@ -127,17 +139,21 @@ impl<'d> Trip<'d> {
     }
 
     async fn one_try(&mut self) -> Next {
-        self.seen = self.directory.changes_so_far();
+        self.seen = self.directory.change_count();
         let now = self.directory.deps.clock.boottime();
         if self.envelope.deadline <= now {
-            return Next::Done(fail(self.too_late()));
+            return Next::Done(fail(self.deadline_error()));
         }
         if sender_has_ended(self.directory, &self.envelope) {
             let what = "the session that sends has ended".into();
             return Next::Done(fail(ErrorKind::Unavailable { what }));
         }
-        let wish = Wish { avoid: &self.avoid, version: self.version, callers: self.envelope.chain.frames() };
-        match self.directory.locate(&self.envelope.target, wish, now) {
+        let request = PlacementRequest {
+            avoid: &self.avoid,
+            version: self.version,
+            callers: self.envelope.chain.frames(),
+        };
+        match self.directory.locate(&self.envelope.target, request, now) {
             Target::Refuse(kind) => Next::Done(fail(kind)),
             Target::Wait(why) => {
                 // With nobody else to choose, those that refused are asked again.
@@ -148,8 +164,8 @@ impl<'d> Trip<'d> {
                 Next::Done(fail(ErrorKind::Unavailable { what: "its host serves another version".into() }))
             }
             Target::Unfit { holder, grant } => self.move_first(holder, grant).await,
-            Target::NoSession => self.frozen(no_session()),
-            Target::Here { grant } => self.here(grant).await,
+            Target::NoSession => self.wait_for_thaw(no_session()),
+            Target::Here { grant } => self.dispatch_locally(grant).await,
             Target::Peer { peer, grant } => {
                 self.envelope.grant = grant;
                 // The transport ends it at its deadline: a timer for every call would be one too many.
@@ -159,17 +175,17 @@ impl<'d> Trip<'d> {
         }
     }
 
-    async fn here(&mut self, grant: Option<Grant>) -> Next {
+    async fn dispatch_locally(&mut self, grant: Option<Grant>) -> Next {
         let Some(residents) = self.directory.residents() else {
             return Next::Done(fail(ErrorKind::Unavailable { what: "this node runs no grains".into() }));
         };
         self.last_peer = None;
-        let dispatched = residents.dispatch(self.stamped(grant));
-        let outcome = self.bounded(dispatched).await;
+        let dispatched = residents.dispatch(self.envelope_with(grant));
+        let outcome = self.with_deadline(dispatched).await;
         match self.own_error(outcome) {
             Err(outcome) => Next::Done(outcome),
             Ok(ErrorKind::Unavailable { what }) if self.directory.valid_session().is_none() => {
-                self.frozen(what)
+                self.wait_for_thaw(what)
             }
             Ok(kind) => self.follow(kind, grant, None).await,
         }
@@ -178,18 +194,18 @@ impl<'d> Trip<'d> {
     /// What follows from the answer of a peer that was called under the envelope's grant.
     async fn answered(&mut self, peer: PeerId, outcome: Outcome) -> Next {
         self.last_peer = Some(peer.session);
-        let (grant, answered) = (self.envelope.grant, named(&outcome));
+        let (grant, answered) = (self.envelope.grant, names_grain(&outcome));
         match self.own_error(outcome) {
             Err(outcome) => Next::Done(outcome),
             Ok(ErrorKind::Unavailable { .. }) if self.has_ended(peer.session) => {
                 (self.hops, self.asked) = (0, false);
                 Next::Again
             }
-            // The callee itself says so: frozen, or its store is. Not for ever.
-            Ok(ErrorKind::Unavailable { what }) if answered => self.frozen(what),
+            // The callee has answered that it, or its store, is unavailable. The wait for it is limited.
+            Ok(ErrorKind::Unavailable { what }) if answered => self.wait_for_thaw(what),
             Ok(ErrorKind::Unavailable { .. }) => {
                 // Nobody is known to hold it there: placement may choose another node.
-                self.shun(grant.is_none().then_some(peer.session));
+                self.exclude(grant.is_none().then_some(peer.session));
                 Next::Unreachable(peer)
             }
             Ok(kind) => self.follow(kind, grant, Some(peer.session)).await,
@@ -198,8 +214,8 @@ impl<'d> Trip<'d> {
 
     /// Follows `Moved` and `Fenced`; every other error is the caller's.
     async fn follow(&mut self, kind: ErrorKind, tried: Option<Grant>, at: Option<SessionId>) -> Next {
-        // "Not here, and I know nobody": a node that is leaving or full.
-        let adrift = matches!(kind, ErrorKind::Moved { holder: None, .. });
+        // `Moved` without a holder comes from a node that is leaving or full.
+        let is_declined = matches!(kind, ErrorKind::Moved { holder: None, .. });
         let hint = match kind {
             ErrorKind::Moved { holder: Some(session), node, grant: Some(grant) } => {
                 Some((session, node, grant))
@@ -213,15 +229,15 @@ impl<'d> Trip<'d> {
             return Next::Park(format!("{grain} takes no calls at the moment"));
         }
         if self.is_sharded() {
-            // The shard table is the only truth: a change of it wakes the call, and each try backs off.
+            // Only the shard table routes these calls. A change of it wakes the call, and each attempt backs off.
             return Next::Park(format!("the owner of the shard of {grain} is changing"));
         }
         let refused_by = at.or_else(|| self.directory.session().map(|mine| mine.id()));
-        if adrift {
-            // A leave ends by itself, and a full node makes room: it costs no resend.
+        if is_declined {
+            // A leave ends by itself, and a full node makes room, so this does not count as a resend.
             (self.hops, self.asked) = (0, false);
             self.leaving.extend(refused_by.filter(|by| !self.leaving.contains(by)));
-            let next = self.ask(&grain, tried, refused_by).await;
+            let next = self.look_up_holder(&grain, tried, refused_by).await;
             self.asked = false;
             return next;
         }
@@ -238,12 +254,12 @@ impl<'d> Trip<'d> {
             self.directory.routes.learn(&grain, Route { session, grant });
             return Next::Again;
         }
-        // Here as well: an old turn may run on, and another node take the grain meanwhile.
-        self.ask(&grain, tried, refused_by).await
+        // This node's own refusal needs the look-up too: an old turn may still run while another node takes the grain.
+        self.look_up_holder(&grain, tried, refused_by).await
     }
 
     /// Asks the metadata store who holds the grain.
-    async fn ask(&mut self, grain: &GrainId, tried: Option<Grant>, at: Option<SessionId>) -> Next {
+    async fn look_up_holder(&mut self, grain: &GrainId, tried: Option<Grant>, at: Option<SessionId>) -> Next {
         let lookup = self.directory.deps.meta.lookup(grain);
         let found = tokio::time::timeout(self.remaining(), lookup).await;
         if let Some(grant) = tried {
@@ -262,7 +278,7 @@ impl<'d> Trip<'d> {
             // Nobody holds it, and whoever was tried did not want it: placement chooses another.
             Ok(Ok(None)) => {
                 self.hops = 0;
-                if self.shun(at) {
+                if self.exclude(at) {
                     Next::Again
                 } else {
                     Next::Park(format!("no node accepts {grain} at the moment"))
@@ -273,8 +289,8 @@ impl<'d> Trip<'d> {
         }
     }
 
-    /// Placement does not choose this session again. False if that is nothing new.
-    fn shun(&mut self, session: Option<SessionId>) -> bool {
+    /// Excludes a session from placement for this call. False if there is none, or it was excluded already.
+    fn exclude(&mut self, session: Option<SessionId>) -> bool {
         let new = session.filter(|session| !self.avoid.contains(session));
         self.avoid.extend(new);
         new.is_some()
@@ -287,31 +303,32 @@ impl<'d> Trip<'d> {
         Next::Park(format!("{} is being handed back by {by}", self.envelope.target))
     }
 
-    /// Has the grain moved from a holder that does not serve the call's version to one that does.
+    /// Asks a holder that does not serve the call's version to move the grain to a host that does.
     async fn move_first(&mut self, holder: SessionId, grant: Grant) -> Next {
         let (directory, grain) = (self.directory, self.envelope.target.clone());
         let avoid = &[&self.avoid[..], &[holder]].concat();
-        let moved = match directory.chosen(&grain, Wish { avoid, version: self.version, callers: &[] }) {
-            Err(why) => {
-                self.avoid.clear();
-                Err(why)
-            }
-            Ok(to) => {
-                // It may be full: the next try chooses another.
-                self.shun(Some(to));
-                let call = NodeCall::Move { grain: grain.clone(), to };
-                let moved = directory.call_node(holder, call, self.remaining()).await;
-                moved.map_err(|e| {
-                    format!("{holder} serves another version of {grain}, and has not moved it: {e}")
-                })
-            }
-        };
+        let moved =
+            match directory.chosen(&grain, PlacementRequest { avoid, version: self.version, callers: &[] }) {
+                Err(why) => {
+                    self.avoid.clear();
+                    Err(why)
+                }
+                Ok(to) => {
+                    // It may be full: the next try chooses another.
+                    self.exclude(Some(to));
+                    let call = NodeCall::Move { grain: grain.clone(), to };
+                    let moved = directory.call_node(holder, call, self.remaining()).await;
+                    moved.map_err(|e| {
+                        format!("{holder} serves another version of {grain}, and has not moved it: {e}")
+                    })
+                }
+            };
         directory.routes.forget(&grain, grant);
         (self.hops, self.asked) = (0, false);
         Next::Park(moved.err().unwrap_or_else(|| format!("{grain} moves to a node that serves this version")))
     }
 
-    /// An activation here below a grant that the store has given to somebody else ends at once (R30).
+    /// Ends a local activation whose grant is below one that the store has given to another session (R30).
     fn outrank(&self, grain: &GrainId, holder: SessionId, grant: Grant) {
         if self.directory.session().is_none_or(|mine| mine.id() != holder)
             && let Some(residents) = self.directory.residents()
@@ -321,7 +338,7 @@ impl<'d> Trip<'d> {
     }
 
     /// Waits for a thaw, within limits.
-    fn frozen(&mut self, what: String) -> Next {
+    fn wait_for_thaw(&mut self, what: String) -> Next {
         let now = self.directory.deps.clock.boottime();
         let until = *self.frozen_until.get_or_insert(now.after(FROZEN_PATIENCE));
         if now < until { Next::Park(what) } else { Next::Done(fail(ErrorKind::Unavailable { what })) }
@@ -331,8 +348,8 @@ impl<'d> Trip<'d> {
     async fn park(&mut self, unreachable: Option<SessionId>) {
         let wait = self.directory.jittered(self.backoff.pause()).min(self.remaining());
         let (directory, mut changes) = (self.directory, self.directory.changes());
-        // What has changed since the last look wakes no new subscriber.
-        let mut more = directory.changes_so_far() != self.seen;
+        // A new subscriber misses earlier changes, so compare the count.
+        let mut more = directory.change_count() != self.seen;
         let woken = async {
             while std::mem::take(&mut more) || changes.changed().await.is_ok() {
                 if unreachable.is_none_or(|session| ended(directory, session)) {
@@ -344,8 +361,8 @@ impl<'d> Trip<'d> {
         let _ = tokio::time::timeout(wait, woken).await;
     }
 
-    /// The backstop of G5: what the runtime did not end.
-    async fn bounded(&self, call: impl Future<Output = Outcome>) -> Outcome {
+    /// Ends a call that the runtime has not ended at its deadline (G5).
+    async fn with_deadline(&self, call: impl Future<Output = Outcome>) -> Outcome {
         match tokio::time::timeout(self.remaining() + GRACE, call).await {
             Ok(outcome) => outcome,
             Err(_) => fail(ErrorKind::Unknown { why: "no answer at the deadline".into() }),
@@ -368,7 +385,7 @@ impl<'d> Trip<'d> {
         }
     }
 
-    fn stamped(&self, grant: Option<Grant>) -> Envelope {
+    fn envelope_with(&self, grant: Option<Grant>) -> Envelope {
         Envelope { grant, ..self.envelope.clone() }
     }
 
@@ -381,7 +398,7 @@ impl<'d> Trip<'d> {
             && self.parks_until.is_some_and(|until| self.directory.deps.clock.boottime() >= until)
     }
 
-    fn too_late(&mut self) -> ErrorKind {
+    fn deadline_error(&mut self) -> ErrorKind {
         match self.waiting_for.take() {
             Some(what) => ErrorKind::Unavailable { what },
             None => ErrorKind::DeadlineExceeded { blocker: None },
@@ -401,8 +418,8 @@ impl<'d> Trip<'d> {
     }
 }
 
-/// A call that is still here is an output of its sender: with the sender's session, one of this node's,
-/// it ends, however long it has waited (R12, G1c).
+/// Whether the local session that made the call has ended. An unsent call is an output of that session, and must not
+/// leave after it (R12, G1c).
 pub(crate) fn sender_has_ended(directory: &Directory, envelope: &Envelope) -> bool {
     envelope.sender.is_some_and(|sender| directory.living_session() != Some(sender.session))
 }
@@ -411,8 +428,8 @@ fn ended(directory: &Directory, session: SessionId) -> bool {
     directory.glance().session_state(session) == Liveness::Ended
 }
 
-/// Whether somebody who looked at the call made the error: the transport's own errors name no grain.
-fn named(outcome: &Outcome) -> bool {
+/// Whether the error names a grain. The callee's errors do, and the transport's do not.
+fn names_grain(outcome: &Outcome) -> bool {
     matches!(outcome, Err(CallError::Platform(error)) if error.grain().is_some())
 }
 

@@ -1,7 +1,10 @@
-//! The cluster as the watch stream tells it: sessions, types, shard tables, at one revision.
+//! This node's copy of the cluster's metadata at one revision: sessions, types and shard tables. Pure.
 //!
-//! Pure. [`View`] is an immutable snapshot, cheap to clone; [`View::apply`] makes the next one and never
-//! goes back in revision, reconnects included (R8, R17). Who publishes it is `directory`.
+//! A published [`View`] is never changed. `directory` clones it, which is cheap, calls [`View::apply`] on the clone,
+//! and swaps the pointer (copy-on-write). A view never goes back in revision, reconnects included (R8, R17).
+//!
+//! A session's id is the revision that opened it. So an unknown id at or below the view's revision has ended, and the
+//! view needs no list of all ended sessions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -61,7 +64,7 @@ pub struct Delta {
 }
 
 impl View {
-    /// As of which entry.
+    /// The last log entry that the view reflects.
     pub fn revision(&self) -> Revision {
         self.revision
     }
@@ -272,7 +275,7 @@ impl View {
         delta
     }
 
-    /// Whoever is missing from a resync has ended (R17).
+    /// Replaces the tables with a snapshot. A session that is missing from it has ended (R17).
     fn resync(&mut self, snapshot: &ViewSnapshot) -> Delta {
         let is_stale = snapshot.revision < self.revision;
         sabotage!(R17, let is_stale = false);

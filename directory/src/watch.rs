@@ -1,4 +1,4 @@
-//! The watch: follows the metadata store's events into the view, for ever, with reconnects.
+//! The watch: streams the metadata store's events into the view, and reconnects when the stream ends.
 //!
 //! The view itself refuses to go back (R8, R17); this loop only decides when to connect again.
 
@@ -39,8 +39,8 @@ impl Directory {
     /// view, or the keeper wants a resync.
     async fn follow(&self) -> Result<(), MetaError> {
         let late = || MetaError::Unavailable(format!("nothing heard for {SILENCE:?}"));
-        // Beginning anew is what was asked for; and until the first word has come there is nothing to
-        // begin anew for: whoever asks again and again must not keep it from coming.
+        // This connection satisfies any pending request for a resync. Further requests are ignored until the first
+        // message arrives, or repeated ones could keep it from ever arriving.
         let _asked = self.resync.notified().now_or_never();
         let mut heard = false;
         let from = self.revision();

@@ -1,12 +1,12 @@
-//! What one call asks of `locate` and `place`.
+//! The constraints that one call puts on `locate` and `place`.
 
 use millet_core::{Frame, GrainType, SessionId};
 
 use crate::view::View;
 
-/// What one call asks of placement.
+/// The constraints of one call on the choice of a node.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Wish<'a> {
+pub(crate) struct PlacementRequest<'a> {
     /// These sessions have refused the grain.
     pub(crate) avoid: &'a [SessionId],
     /// The version of the interface that the call was written for, where that is not this build's.
@@ -15,8 +15,8 @@ pub(crate) struct Wish<'a> {
     pub(crate) callers: &'a [Frame],
 }
 
-impl Wish<'_> {
-    /// Its version while a host serves that, and then the oldest later one: a stored call outlives its build.
+impl PlacementRequest<'_> {
+    /// The requested version if a host serves it, or else the oldest later one. A stored call can outlive its build.
     #[inline]
     pub(crate) fn version_in(&self, view: &View, ty: &GrainType) -> Option<u32> {
         let wanted = self.version?;

@@ -8,7 +8,7 @@ use millet_core::{
     limits,
 };
 
-use super::{ASK_AGAIN, not_told};
+use super::{RETRY_BACKOFF, ended_before_answer};
 use crate::{
     cache::Route,
     directory::{Directory, HandBack},
@@ -36,8 +36,8 @@ impl Directory {
     /// Repeats one release or move until it is answered, or its session is over.
     async fn send_back(&self, back: HandBack) {
         let HandBack { grain, session, grant, to } = back;
-        let mut became = HandedTo::Unknown(not_told());
-        let mut backoff = ASK_AGAIN;
+        let mut outcome = HandedTo::Unknown(ended_before_answer());
+        let mut backoff = RETRY_BACKOFF;
         while self.session().is_some_and(|s| s.id() == session) {
             let answer = match &to {
                 None => self.deps.meta.release(&grain, session, grant).await.map(|()| None),
@@ -45,13 +45,13 @@ impl Directory {
             };
             match answer {
                 Ok(holder) => {
-                    became = holder.map_or(HandedTo::Nobody, HandedTo::Holder);
+                    outcome = holder.map_or(HandedTo::Nobody, HandedTo::Holder);
                     break;
                 }
                 Err(MetaError::SessionNotAlive(_)) => break,
                 Err(MetaError::Refused(why)) => {
                     tracing::warn!(%grain, %grant, why, "a lease was not taken back");
-                    became = HandedTo::Unknown(why);
+                    outcome = HandedTo::Unknown(why);
                     break;
                 }
                 Err(MetaError::Unavailable(_)) => {
@@ -60,13 +60,13 @@ impl Directory {
             }
         }
         self.leases.lock().hand_back_answered(&grain, session);
-        let Some((_, told)) = to else { return };
-        if let HandedTo::Holder(Holder { session: holder, grant, .. }) = became
+        let Some((_, reply)) = to else { return };
+        if let HandedTo::Holder(Holder { session: holder, grant, .. }) = outcome
             && holder != session
         {
             self.routes.learn(&grain, Route { session: holder, grant });
         }
-        // Who asked for the move need not wait for it.
-        let _ = told.send(became);
+        // The requester of the move may have stopped waiting.
+        let _ = reply.send(outcome);
     }
 }

@@ -1,4 +1,4 @@
-//! How fast cluster time runs beside this machine's clock (R9), from the answers to keepalives. Pure.
+//! Clock drift detection: compares cluster time, from the answers to keepalives, with this machine's clock (R9). Pure.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use super::Effect;
 
 /// The rate of cluster time is judged over this long, so that answer delays stay far below 2 %.
 const RATE_WINDOW: Duration = Duration::from_secs(60);
-/// No answer for this long (an election, a pause): cluster time stood still, judge anew.
+/// After a gap this long between answers (an election, a pause), cluster time may have stood still. A new window
+/// begins.
 const RATE_GAP: Duration = Duration::from_secs(1);
 
 /// Judges the rate once a window.
@@ -21,8 +22,7 @@ struct Base {
     last: BootTime,
 }
 
-/// Cluster time was this at some moment between these two of the own clock: between sending and hearing the answer,
-/// which a busy machine may hear late.
+/// One sample. Cluster time was `cluster_ms` at some moment between `sent` and `heard` on this machine's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub(crate) struct Reading {
     pub(crate) sent: BootTime,
@@ -31,8 +31,8 @@ pub(crate) struct Reading {
 }
 
 impl Rate {
-    /// Compares the advance of cluster time with the own clock (R9); speaks where it is more than 2 % off at any moment
-    /// at which the readings may have been taken.
+    /// Adds a sample. At a window's end, reports a drift of more than 2 % that no delay of the answers can explain
+    /// (R9).
     pub(crate) fn judge(&mut self, now: Reading) -> Option<Effect> {
         if now.cluster_ms == 0 {
             return None; // a store that has no clock yet
@@ -61,7 +61,7 @@ impl Rate {
                  check time synchronisation (R9: above 10 % ownership is unsafe)"
             )));
         }
-        // A leader whose threads come late leaves time out (R21), so this says nothing of anybody's clock.
+        // A stalled leader skips time (R21), so slow cluster time does not mean that a clock is wrong.
         (cluster + shortest / 50 < shortest).then(|| {
             Effect::Remark(format!(
                 "cluster time falls behind: it advanced {cluster:?} while this machine's clock advanced {shortest:?}. \
