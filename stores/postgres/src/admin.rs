@@ -1,4 +1,4 @@
-//! What operators ask of the database: its status, its adoption, and the move into it.
+//! Operators' commands: the database's status, its adoption by this cluster, and the move into it.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl Database for PostgresStore {
     fn adopt<'a>(&'a self, owner: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             adopt(&self.watch, owner).await?;
-            self.watch.look().await.map(drop).map_err(refusal)
+            self.watch.refresh().await.map(drop).map_err(refusal)
         })
     }
 
@@ -39,7 +39,7 @@ impl Database for PostgresStore {
 
 async fn status(watch: &Watch) -> DatabaseStatus {
     let mut status = DatabaseStatus { name: watch.settings.name(), ..DatabaseStatus::default() };
-    let link = watch.look().await;
+    let link = watch.refresh().await;
     let write_error = link.as_ref().ok().and_then(|link| link.pool.write_error());
     let mut trouble = link.err();
     let (facts, losses) = {
@@ -48,7 +48,7 @@ async fn status(watch: &Watch) -> DatabaseStatus {
     };
     status.progress = facts.as_ref().map(|facts| facts.progress).unwrap_or_default();
     if let Some((connection, facts)) = watch.connection.lock().await.as_mut().zip(facts) {
-        match judge(connection).await {
+        match read_findings(connection).await {
             Ok(findings) => {
                 (status.id, status.owner) = (facts.id, facts.cluster.unwrap_or_default());
                 status.findings = findings;
@@ -79,7 +79,7 @@ async fn status(watch: &Watch) -> DatabaseStatus {
 }
 
 /// Asks over a new connection, because the watching one keeps the settings of its login (P7).
-async fn judge(watching: &mut Connection) -> Result<Vec<Finding>, Failure> {
+async fn read_findings(watching: &mut Connection) -> Result<Vec<Finding>, Failure> {
     let why = match tokio::time::timeout(LOGIN_TIME, Connection::open(watching.endpoint.clone())).await {
         Ok(Ok(mut new)) => return findings::read(&mut new).await,
         Ok(Err(error)) => error.to_string(),
@@ -109,7 +109,8 @@ async fn adopt(watch: &Watch, named: &str) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The era lifts only the store's tokens. Epochs within values, as in reminders, would fence an older cluster (P5).
+/// Refuses an adoption unless this cluster's generation is above the data's. A new era raises only the store's tokens.
+/// Epochs inside values, as in reminders, would still fence a cluster with a lower generation (P5).
 async fn check_generation(watch: &Watch, connection: &mut Connection) -> Result<(), StoreError> {
     let rows = connection.query("select @.highest_generation()", &[]).await.map_err(Error::from)?;
     let stored: Option<i64> = column(&only(rows)?, "highest_generation")?;
@@ -142,7 +143,7 @@ async fn settle_built_in(watch: &Watch, facts: &Facts) -> Result<(), StoreError>
 
 async fn move_some(store: &PostgresStore, types: &[GrainType]) -> Result<MoveProgress, StoreError> {
     let watch = &store.watch;
-    let link = watch.look().await.map_err(refusal)?;
+    let link = watch.refresh().await.map_err(refusal)?;
     match link.phase() {
         MovePhase::Waiting => {
             // The search is repeated after the seal, while grains wait. From here, it takes one step.
@@ -158,11 +159,11 @@ async fn move_some(store: &PostgresStore, types: &[GrainType]) -> Result<MovePro
         },
         MovePhase::Done => {}
     }
-    watch.look().await.map_err(refusal)?;
+    watch.refresh().await.map_err(refusal)?;
     Ok(watch.history.lock().facts.as_ref().map(|facts| facts.progress).unwrap_or_default())
 }
 
-/// Only an outage is worth a repeat.
+/// Converts an error. Only an outage is worth a retry.
 fn refusal(error: Error) -> StoreError {
     if matches!(error, Error::Down(_) | Error::Replica(_)) {
         error.into()

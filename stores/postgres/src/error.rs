@@ -1,4 +1,5 @@
-//! Why the database cannot be used, and what became of a statement that failed. Both follow from SQLSTATE (P8).
+//! Errors, and their classification by SQLSTATE: why the database cannot be used, and whether a failed statement may
+//! have taken effect (P8).
 
 use millet_core::store::StoreError;
 use tokio_postgres::error::DbError;
@@ -67,8 +68,8 @@ impl From<Error> for StoreError {
     }
 }
 
-/// Nothing was done, because owner, phase or server have changed. The store looks again, as when the built-in store
-/// says `Moved`, so callers never see this.
+/// The error for a statement that did nothing because owner, phase or server have changed. The store refreshes its link
+/// and retries, as when the built-in store says `Moved`, so callers never see this.
 pub(crate) fn outdated() -> StoreError {
     StoreError::Moved("another link".into())
 }
@@ -76,7 +77,7 @@ pub(crate) fn outdated() -> StoreError {
 /// A statement that has failed.
 #[derive(Clone, Debug)]
 pub(crate) enum Failure {
-    /// It has not begun to write.
+    /// It has written nothing.
     Unsent(Error),
     /// An error of the server, with its SQLSTATE.
     Refused { code: String, text: String },
@@ -84,7 +85,7 @@ pub(crate) enum Failure {
     Broken(String),
 }
 
-/// What a [`Failure`] means.
+/// Whether a failed statement may have taken effect, and if not, why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Verdict {
     /// See [`outdated`].

@@ -1,4 +1,5 @@
-//! Judges the server: what an acknowledged write rests on (G2, P6), what holds back vacuum, and what the schema lacks.
+//! Checks the server for operators: the durability of acknowledged writes (G2, P6), what holds back vacuum, and what
+//! the schema lacks.
 
 use millet_core::store::{
     Finding,

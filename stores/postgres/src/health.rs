@@ -1,4 +1,4 @@
-//! What the pool's connections have met, which the watching connection may not see (P7), and the server's warnings.
+//! Tracks why the pool's writes fail, which the watch's own connection may not see (P7), and the server's warnings.
 //! Pure.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -9,7 +9,7 @@ use crate::error::{Error, Failure, Verdict};
 
 /// How long a failed write counts.
 const FAILURE_TIME: Duration = Duration::from_secs(30);
-/// So many writes in a row do not fail because of one broken connection.
+/// This many failed writes in a row cannot be due to one broken connection.
 const FAILURES_IN_A_ROW: u32 = 3;
 /// How long a warning is shown, and not logged again.
 const WARNING_TIME: Duration = Duration::from_secs(600);
@@ -27,7 +27,7 @@ pub(crate) struct Health {
     last_failed: Option<(Error, BootTime)>,
     failed_count: u32,
     /// Statements that were refused for their stamp. They count as failures if the stamp turns out unchanged.
-    pub(crate) stray_count: u64,
+    pub(crate) stale_stamp_count: u64,
 }
 
 impl Health {
@@ -45,7 +45,7 @@ impl Health {
         self.failed_count = 0;
     }
 
-    /// Counts it if the server is the cause, and no new connection can show when that has ended.
+    /// Counts a failed write if the server is the cause, unless a new connection can show when that cause has ended.
     pub(crate) fn note_failed_write(&mut self, failure: &Failure, now: BootTime) {
         if matches!(failure.verdict(), Verdict::NotDone | Verdict::Unknown) && !failure.is_read_only() {
             self.last_failed = Some((failure.clone().into(), now));

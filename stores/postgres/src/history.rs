@@ -1,4 +1,11 @@
-//! What this node believes of the database, and what ends when the database turns out otherwise (P6). Pure.
+//! Detects failovers and lost writes, and fences the activations that they affect (P6). Pure.
+//!
+//! A promoted replica may lack acknowledged writes, and an activation may have read or written exactly those. So a
+//! change of timeline, system or era causes a *reset*, and so does a proven loss. The store then refuses every
+//! activation that it has served so far, and raises the floors of this node's shards again.
+//!
+//! The proof of a loss is a [`Mark`]: the server counts each connection's write transactions, and this node remembers
+//! the counts. A stored count below the remembered one shows that transactions are gone.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,7 +19,7 @@ use millet_core::{
 
 use crate::{error::Error, schema::Facts, stats::Stats};
 
-/// A server loses the end of its log, so the latest marks are enough.
+/// The most marks kept. A server loses the end of its log, so the latest are enough.
 const MARKS: usize = 256;
 /// The sweep removes a mark after seven days.
 const MARK_LIFE: Duration = Duration::from_secs(6 * 24 * 3600);
@@ -24,9 +31,9 @@ pub(crate) struct History {
     pub(crate) stats: Stats,
     /// What the database said last.
     pub(crate) facts: Option<Facts>,
-    /// What was last said by the database that a link was started to. A wrong database never gets here.
+    /// The last facts of the database to which a link was started. Those of a wrong database never get here.
     pub(crate) linked: Option<Facts>,
-    /// Lost transactions that a write has found, and that the next look must act on.
+    /// Lost transactions that a write has found, and that the next refresh must act on.
     pub(crate) lost_count: i64,
     /// The floors that this node has raised. The cluster's limit of shards bounds them.
     pub(crate) shards: BTreeMap<(GrainType, ShardId), Grant>,
@@ -39,7 +46,7 @@ pub(crate) struct History {
     former_systems: VecDeque<(Option<i64>, Option<i64>)>,
 }
 
-/// The server has acknowledged so many write transactions of a connection.
+/// The number of write transactions that the server has acknowledged on one connection.
 pub(crate) struct Mark {
     pub(crate) connection: i64,
     pub(crate) count: i64,

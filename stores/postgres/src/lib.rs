@@ -1,12 +1,40 @@
 //! Grain state in PostgreSQL. docs/postgres.md has the setup, the schema and the rules P1 to P10.
 //!
-//! - `store`: the [`PostgresStore`], which sends each operation to the built-in store or to the database.
-//! - `watch` finds the primary and its owner, `history` decides what a change of them means, `admin`, `health` and
-//!   `findings` serve operators, and `moving` copies from the built-in store.
-//! - `reader` reads a restored copy, without a cluster.
-//! - `link`: the database while nothing about it changes, with `groups` for operations on states and `reads` for pages.
-//! - `pool`, `connection`, `schema`, `numbers`, `codec`, `settings`: how to talk to it.
-//!   The folder `sql` has what runs in the server.
+//! The store must refuse a grain's former owner, keep up with many small writes, and notice when a failover has lost
+//! some. It uses these techniques:
+//!
+//! - **Fencing tokens.** A state has a *floor*: the lowest token that may still write it. A new owner raises the floor,
+//!   and the server checks floor and version in the transaction of each write (P1).
+//! - **Group commit.** Concurrent operations share one statement (`groups`, P4).
+//! - **A stamp.** It names the schema, its owner's era, the phase of the move, and the server's timeline and start
+//!   time. The pool's statements carry it, and the server refuses them if it has changed (P6).
+//! - **Marks.** Each connection counts its write transactions in a row of its own. A count that is too low proves that
+//!   the server has lost acknowledged writes (`history`).
+//!
+//! Invariants:
+//!
+//! - A write is one call of a procedure, which commits before it answers. So a paused node holds no lock (P2).
+//! - A write that may have been committed is reported as `Unknown`, never as failed (P8, P10).
+//! - After a failover, a loss or an adoption, earlier activations are refused: what they have read may be gone (P5,
+//!   P6).
+//!
+//! The path of a save:
+//!
+//! ```text
+//! store       chooses the database, or the built-in store until that is sealed
+//! link        puts the commit into a queue
+//! groups      batches it with others, and encodes the batch as arrays
+//! pool        takes a connection, and adds the stamp
+//! sql/        checks stamp, floors and versions, writes, and commits
+//! ```
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | `watch`, `history` | find the primary and its owner, and decide what a change of them means |
+//! | `admin`, `health`, `findings` | status and commands for operators |
+//! | `moving` | the online migration from the built-in store |
+//! | `reads`, `reader` | lists over many grains; a restored copy, read without a cluster |
+//! | `connection`, `settings`, `schema`, `numbers`, `codec` | login, URL, schema and stored forms |
 
 mod admin;
 mod codec;

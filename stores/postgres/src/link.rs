@@ -1,5 +1,6 @@
-//! The database as long as its server, owner and phase stay the same. The server refuses the statements of an outdated
-//! link, so what a link remembers is never used wrongly.
+//! The pool and the queues for one stamp. A change of server, owner or phase starts a new link.
+//!
+//! The server refuses the statements of an outdated link, so what a link has cached is never used wrongly.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,16 +12,16 @@ use millet_core::{
 use parking_lot::Mutex;
 
 use crate::{
-    groups::{CopyPage, InboxRange, Queue, Raise, Read, Save},
+    groups::{CopyPage, InboxRange, Queue, RaiseFloor, Read, Save},
     pool::Pool,
 };
 
 pub(crate) struct Link {
     pub(crate) pool: Arc<Pool>,
-    /// The same on all nodes that have the same stamp, and never 0.
+    /// A hash of the stamp, and never 0. A transaction's parts carry it between nodes (P6).
     pub(crate) basis: u64,
     pub(crate) source: Arc<dyn MoveSource>,
-    pub(crate) raises: Queue<Raise>,
+    pub(crate) raises: Queue<RaiseFloor>,
     pub(crate) copies: Queue<CopyPage>,
     pub(crate) tables: Queue<RowRange>,
     pub(crate) inboxes: Queue<InboxRange>,
@@ -28,7 +29,7 @@ pub(crate) struct Link {
     saves: Queue<Save>,
     opens: Queue<Read<true>>,
     loads: Queue<Read<false>>,
-    /// States, and inboxes without a name, that need no copy any more.
+    /// States and inboxes (no name) that the move has copied already.
     pub(crate) copied: Mutex<BTreeSet<(GrainId, Option<String>)>>,
     /// Types whose floors are copied. It is locked during such a copy, so that only one caller makes it.
     pub(crate) copied_types: tokio::sync::Mutex<BTreeSet<GrainType>>,
@@ -75,7 +76,7 @@ impl Link {
         }
     }
 
-    /// Stores a commit, by the short path if it can take that.
+    /// Stores a commit: by the fast path if it fits, or else by the general one.
     pub(crate) async fn commit(&self, commit: Commit) -> Result<(), StoreError> {
         self.check_bases(&commit)?;
         if !self.pool.facts.is_spread
@@ -101,7 +102,7 @@ impl Link {
     }
 
     /// Raises those of the floors that are not higher already.
-    pub(crate) async fn raise_all(&self, mut floors: Vec<Raise>) -> Result<(), StoreError> {
+    pub(crate) async fn raise_all(&self, mut floors: Vec<RaiseFloor>) -> Result<(), StoreError> {
         while !floors.is_empty() {
             let some = floors.split_off(floors.len().saturating_sub(limits::BATCH_OPS));
             let answers = join_all(some.into_iter().map(|floor| self.raises.submit(floor))).await;

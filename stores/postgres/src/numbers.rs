@@ -1,5 +1,5 @@
-//! The sequence that orders messages. It is the schema's only state outside tables, and logical replication does not
-//! copy it. These statements are no routines, so they also work on a schema that could not be lifted.
+//! Repairs the sequence that orders messages. It is the schema's only state outside tables, and logical replication
+//! does not copy it. These statements are plain SQL, so they also work on a schema with outdated routines.
 
 use crate::{
     connection::{Connection, column, only},

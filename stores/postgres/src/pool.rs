@@ -1,4 +1,4 @@
-//! The connections to one primary. Every statement gets the stamp under which the pool was made.
+//! The connection pool of one primary. Every statement carries the stamp under which the pool was made.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,17 +20,17 @@ use crate::{
 const IDLE_TIME: Duration = Duration::from_secs(120);
 /// So is an older one: it keeps the settings that its role and database had at its login.
 const LIFE_TIME: Duration = Duration::from_secs(3600);
-/// For so long the pool is smaller by one, after the server had no room for a connection.
+/// After the server has refused a connection for its limit, the pool is smaller by one for this long.
 const LOGIN_PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Pool {
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) facts: Facts,
     pub(crate) history: Arc<Mutex<History>>,
-    /// The count of resets when it was made. It is of no use after the next.
+    /// The count of resets when the pool was made. The next reset makes it unusable.
     pub(crate) resets: u64,
     pub(crate) health: Mutex<Health>,
-    connections: managed::Pool<Opener>,
+    connections: managed::Pool<Connector>,
     /// One permit for each connection that may be in use.
     permits: Arc<Semaphore>,
     /// The permits of refused logins, with the time of the refusal.
@@ -38,16 +38,16 @@ pub(crate) struct Pool {
 }
 
 /// A connection in use. It returns to the pool before its permit does.
-struct Taken {
-    connection: Object<Opener>,
+struct Checkout {
+    connection: Object<Connector>,
     _permit: OwnedSemaphorePermit,
 }
 
-struct Opener(Arc<Endpoint>);
+struct Connector(Arc<Endpoint>);
 
 impl Pool {
     pub(crate) fn new(endpoint: Arc<Endpoint>, facts: Facts, history: Arc<Mutex<History>>) -> Self {
-        let builder = managed::Pool::builder(Opener(endpoint.clone())).queue_mode(QueueMode::Lifo);
+        let builder = managed::Pool::builder(Connector(endpoint.clone())).queue_mode(QueueMode::Lifo);
         let connections = builder.max_size(endpoint.settings.pool_size).build().expect("it has no timeouts");
         let resets = history.lock().stats.resets;
         let permits = Arc::new(Semaphore::new(endpoint.settings.pool_size));
@@ -89,13 +89,13 @@ impl Pool {
         self.counted(answer.await)
     }
 
-    /// Calls a procedure that takes the connection's id, and returns its count if it writes.
+    /// Calls a procedure that takes the connection's id, and records the mark that it returns if it writes.
     pub(crate) async fn call(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Row, Failure> {
         let answer = async {
-            let taken = self.take().await?;
-            let (stamp, id) = (self.facts.stamp.as_str(), taken.connection.id);
+            let checkout = self.take().await?;
+            let (stamp, id) = (self.facts.stamp.as_str(), checkout.connection.id);
             let all = [&[&stamp as &dyn Argument, &id], arguments].concat();
-            let rows = self.send(taken, sql, &all).await;
+            let rows = self.send(checkout, sql, &all).await;
             let row =
                 only(rows.inspect_err(|failure| self.health.lock().note_failed_write(failure, self.now()))?)?;
             let marked: Option<i64> = column(&row, "marked")?;
@@ -116,14 +116,14 @@ impl Pool {
         self.counted(answer.await)
     }
 
-    /// Closes a connection that is read-only or leads to another server, and the idle ones, which may be like it.
+    /// Runs a statement. If the connection is read-only or leads to another server, closes it and all idle ones (P7).
     async fn send(
         &self,
-        mut taken: Taken,
+        mut checkout: Checkout,
         sql: &str,
         arguments: &[&dyn Argument],
     ) -> Result<Vec<Row>, Failure> {
-        let answer = taken.connection.query(sql, arguments).await;
+        let answer = checkout.connection.query(sql, arguments).await;
         let (host, mut health) = (&self.endpoint.host, self.health.lock());
         let error = match &answer {
             Ok(_) => {
@@ -132,7 +132,7 @@ impl Pool {
             }
             Err(failure) if failure.is_read_only() => Error::Replica(host.to_string()),
             Err(failure) if failure.verdict() == Verdict::Outdated => {
-                health.stray_count += 1;
+                health.stale_stamp_count += 1;
                 Error::Down(format!("{host} leads to another server than before"))
             }
             Err(failure) => {
@@ -142,16 +142,16 @@ impl Pool {
         };
         health.note_bad_connection(error);
         drop(health);
-        drop((Object::take(taken.connection), self.connections.retain(|_, _| false)));
+        drop((Object::take(checkout.connection), self.connections.retain(|_, _| false)));
         answer
     }
 
-    async fn take(&self) -> Result<Taken, Failure> {
+    async fn take(&self) -> Result<Checkout, Failure> {
         let limit = self.endpoint.settings.connect_timeout;
-        let taken = tokio::time::timeout(limit, self.wait_for_connection()).await;
-        let error = match taken {
+        let checkout = tokio::time::timeout(limit, self.wait_for_connection()).await;
+        let error = match checkout {
             _ if self.is_outdated() => Error::Down("the server has changed".into()),
-            Ok(Ok(taken)) => return Ok(taken),
+            Ok(Ok(checkout)) => return Ok(checkout),
             Ok(Err(PoolError::Backend(error))) => error,
             Ok(Err(_)) | Err(_) => Error::Down(format!("no connection was free within {limit:?}")),
         };
@@ -163,13 +163,13 @@ impl Pool {
     }
 
     /// If the server has no room for another connection, this waits for one of those that exist.
-    async fn wait_for_connection(&self) -> Result<Taken, PoolError<Error>> {
+    async fn wait_for_connection(&self) -> Result<Checkout, PoolError<Error>> {
         self.paused.lock().retain(|(since, _)| self.now().since(*since) < LOGIN_PAUSE);
         loop {
             let permit = self.permits.clone().acquire_owned().await.map_err(|_| PoolError::Closed)?;
             let refusal = match self.connections.get().await {
                 Err(PoolError::Backend(error)) if error.is_connection_limit() && self.size() > 0 => error,
-                result => return result.map(|connection| Taken { connection, _permit: permit }),
+                result => return result.map(|connection| Checkout { connection, _permit: permit }),
             };
             let mut paused = self.paused.lock();
             if paused.len() + 1 >= self.endpoint.settings.pool_size {
@@ -194,7 +194,7 @@ impl Pool {
     }
 }
 
-impl managed::Manager for Opener {
+impl managed::Manager for Connector {
     type Type = Connection;
     type Error = Error;
 

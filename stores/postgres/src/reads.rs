@@ -1,4 +1,4 @@
-//! Pages of receivers and states. The server is asked for one item more, which tells if the list goes on.
+//! Paged lists of receivers and states. A query asks for one extra item, which shows whether the list goes on.
 
 use std::ops::{Bound, RangeInclusive};
 

@@ -1,4 +1,4 @@
-//! Finds the primary among the URL's servers, makes the schema there, and reads what it says of itself.
+//! Finds the primary among the URL's servers, creates or upgrades the schema there, and reads its [`Facts`].
 
 use std::{
     sync::Arc,
@@ -44,8 +44,8 @@ const CREATE: &str = concat!(
 /// depends on no collation. The lift leaves it to the operator, because it takes long to build on a large table.
 pub(crate) const KEY_INDEX: &str = "heads_by_key on @.heads using hash ((@.key_parts(key) ->> 0))";
 
-/// Brings the routines and views of a released schema up to date. They keep their arguments and columns, and no table
-/// is changed, so released nodes go on meanwhile and afterwards. Somebody's long query can hold a view.
+/// The *lift*: an online upgrade of a released schema's routines and views. They keep their arguments and columns, and
+/// no table changes, so released nodes keep working. The lock timeout is for a long query that holds a view.
 const LIFT: &str = concat!(
     "select pg_advisory_xact_lock(hashtext('millet @'));",
     "select set_config('lock_timeout', '1s', true);",
@@ -108,7 +108,7 @@ pub(crate) async fn system_id(connection: &mut Connection, stamp: &str) -> Resul
     column(&only(connection.query("select @.system_id(..)", &[&stamp]).await?)?, "system_id")
 }
 
-/// What a schema and its server say of themselves.
+/// The identity and the state of a schema and its server.
 #[derive(Clone)]
 pub(crate) struct Facts {
     pub(crate) id: String,
@@ -127,7 +127,7 @@ pub(crate) struct Facts {
     /// Whether a move has ever begun.
     pub(crate) has_moved: bool,
     pub(crate) progress: MoveProgress,
-    /// Every statement brings this along, and is refused if it has changed.
+    /// Every statement of the pool carries this, and is refused if it has changed.
     pub(crate) stamp: String,
 }
 

@@ -1,4 +1,4 @@
-//! The store of a node that has a database. The built-in store serves until it is sealed, and then the database.
+//! The [`PostgresStore`] routes each operation to the built-in store until that is sealed, and to the database afterwards.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering},
@@ -20,7 +20,7 @@ use crate::{
     connection::{column, only},
     deps::Deps,
     error::Error,
-    groups::{InboxRange, Raise},
+    groups::{InboxRange, RaiseFloor},
     link::Link,
     moving::{copy, lists, source},
     settings::Settings,
@@ -29,8 +29,8 @@ use crate::{
 };
 
 /// How soon an idle node notices a failover, and any node the end of an outage.
-const LOOK_PERIOD: Duration = Duration::from_millis(500);
-/// How soon the first look begins once the node knows its cluster. Its readiness waits for that look.
+const REFRESH_PERIOD: Duration = Duration::from_millis(500);
+/// How soon the first refresh begins once the node knows its cluster. Its readiness waits for that refresh.
 const JOIN_PERIOD: Duration = Duration::from_millis(20);
 /// How often an operation follows a change of phase or server before it is `Unavailable`.
 const ROUTES: usize = 6;
@@ -42,9 +42,9 @@ pub struct PostgresStore {
     pub(crate) watch: Watch,
 }
 
-/// Who relies on an operation's answer, and so must be remembered until the next reset (P6).
+/// Who relies on an operation's answer. The store remembers them, to refuse them after a reset (P6).
 #[derive(Clone, Copy)]
-enum Asker<'a> {
+enum Requester<'a> {
     Nobody,
     Activation(&'a GrainType, Token),
     Parts(&'a [Part]),
@@ -56,7 +56,7 @@ impl PostgresStore {
     pub fn new(settings: Settings, deps: Deps, built_in: Arc<dyn MoveSource>) -> Arc<Self> {
         let spawner = deps.spawner.clone();
         let store = Arc::new(Self { watch: Watch::new(settings, deps, built_in) });
-        spawner.spawn("postgres-watch", Box::pin(keep_looking(Arc::downgrade(&store))));
+        spawner.spawn("postgres-watch", Box::pin(refresh_loop(Arc::downgrade(&store))));
         store
     }
 
@@ -75,12 +75,12 @@ impl PostgresStore {
     /// # Errors
     /// Why the database cannot be used. The store goes on trying.
     pub async fn connect(&self) -> Result<MovePhase, Error> {
-        Ok(self.watch.look().await?.phase())
+        Ok(self.watch.refresh().await?.phase())
     }
 
     /// Whether the first attempt to connect has ended, also with an error. Operations wait until then.
     pub fn has_tried(&self) -> bool {
-        self.watch.has_looked.load(Ordering::SeqCst)
+        self.watch.has_refreshed.load(Ordering::SeqCst)
     }
 
     /// Rises when all activations of this store must end: after a failover, a loss, or an adoption (P5, P6).
@@ -95,7 +95,7 @@ impl PostgresStore {
     /// # Errors
     /// `Unavailable`.
     pub async fn sweep(&self, oldest: SessionId) -> Result<u64, StoreError> {
-        let link = self.watch.look().await?;
+        let link = self.watch.refresh().await?;
         loop {
             let row = match link.pool.query("call @.sweep(..)", &[&codec::session(oldest)]).await {
                 Err(StoreError::Moved(_)) => return Err(changing()),
@@ -119,17 +119,17 @@ impl PostgresStore {
     /// Runs an operation on the store that serves.
     async fn route<'a, T, F: Future<Output = Result<T, StoreError>>>(
         &'a self,
-        asker: Asker<'a>,
+        requester: Requester<'a>,
         built_in: impl Fn(&'a dyn MoveSource) -> Answer<'a, T>,
         database: impl Fn(Arc<Link>) -> F,
     ) -> Result<T, StoreError> {
         let (watch, source) = (&self.watch, &*self.watch.source);
         for _ in 0..ROUTES {
-            // A link of before a reset sends nothing after it, so the route is read first.
+            // Read the route before the admission: a link from before a reset sends nothing after it.
             let route = watch.route.lock().clone();
-            let resets = self.admit(asker)?;
+            let resets = self.admit(requester)?;
             let answer = match (route.is_built_in, route.link) {
-                (true, _) if matches!(asker, Asker::Nobody) => {
+                (true, _) if matches!(requester, Requester::Nobody) => {
                     try_join(built_in(source), source::check_unsealed(source)).await.map(|both| both.0)
                 }
                 (true, _) => built_in(source).await,
@@ -139,28 +139,32 @@ impl PostgresStore {
             match answer {
                 Err(StoreError::Moved(_)) if route.is_built_in => watch.leave_built_in(),
                 Err(StoreError::Moved(_)) => {}
-                answer => return answer.and_then(|value| self.note(asker, resets).map(|()| value)),
+                answer => return answer.and_then(|value| self.note(requester, resets).map(|()| value)),
             }
-            watch.look().await?;
+            watch.refresh().await?;
         }
         Err(changing())
     }
 
-    /// Returns the count of resets.
-    fn admit(&self, asker: Asker<'_>) -> Result<u64, StoreError> {
+    /// Refuses activations from before the last reset. Returns the count of resets.
+    fn admit(&self, requester: Requester<'_>) -> Result<u64, StoreError> {
         let history = self.watch.history.lock();
-        asker.tokens().try_for_each(|(ty, token)| history.admit(ty, token))?;
+        requester.tokens().try_for_each(|(ty, token)| history.admit(ty, token))?;
         Ok(history.stats.resets)
     }
 
-    fn note(&self, asker: Asker<'_>, resets: u64) -> Result<(), StoreError> {
+    fn note(&self, requester: Requester<'_>, resets: u64) -> Result<(), StoreError> {
         let mut history = self.watch.history.lock();
         if history.stats.resets != resets {
             let why = "the database has changed its server or owner since it answered".into();
-            return Err(if matches!(asker, Asker::Nobody) { changing() } else { StoreError::Unknown(why) });
+            return Err(if matches!(requester, Requester::Nobody) {
+                changing()
+            } else {
+                StoreError::Unknown(why)
+            });
         }
-        asker.tokens().for_each(|(ty, token)| history.note_served(ty, token));
-        if let Asker::Shard(ty, shard, grant) = asker {
+        requester.tokens().for_each(|(ty, token)| history.note_served(ty, token));
+        if let Requester::Shard(ty, shard, grant) = requester {
             history.note_shard(ty, shard, grant);
         }
         Ok(())
@@ -174,7 +178,11 @@ impl PostgresStore {
         token: Token,
     ) -> Answer<'a, Stored> {
         Box::pin(self.route(
-            if token == Token::ABOVE_ALL { Asker::Nobody } else { Asker::Activation(&grain.ty, token) },
+            if token == Token::ABOVE_ALL {
+                Requester::Nobody
+            } else {
+                Requester::Activation(&grain.ty, token)
+            },
             move |source| match shard {
                 Some(shard) => source.load(grain, slot, shard, token),
                 None => source.open(grain, slot, token),
@@ -189,7 +197,7 @@ impl PostgresStore {
     async fn write(&self, write: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
         let value = &value;
         let answer = self.route(
-            Asker::Activation(&write.grain.ty, write.token),
+            Requester::Activation(&write.grain.ty, write.token),
             |source| match value {
                 Some(value) => source.save(write, value.clone()),
                 None => source.clear(write),
@@ -216,11 +224,11 @@ impl StateStore for PostgresStore {
         session: SessionId,
     ) -> Answer<'a, ()> {
         Box::pin(self.route(
-            Asker::Shard(ty, shard, grant),
+            Requester::Shard(ty, shard, grant),
             move |source| source.open_shard(ty, shard, grant, session),
             move |link| async move {
                 copy::before_type(&link, ty).await?;
-                link.raises.submit(Raise::new(ty, Some(shard), grant, session)).await
+                link.raises.submit(RaiseFloor::new(ty, Some(shard), grant, session)).await
             },
         ))
     }
@@ -245,15 +253,15 @@ impl StateStore for PostgresStore {
 
     fn commit(&self, all: Commit) -> Answer<'_, ()> {
         Box::pin(async move {
-            let asker = Asker::Parts(all.parts());
-            self.route(asker, |source| source.commit(all.clone()), |link| commit(link, all.clone())).await
+            let requester = Requester::Parts(all.parts());
+            self.route(requester, |source| source.commit(all.clone()), |link| commit(link, all.clone())).await
         })
     }
 
     /// 0, which no link takes, if the activation must end or the database cannot be used.
     fn basis(&self, write: Write<'_>) -> u64 {
         let link = self.watch.route.lock().link.clone().and_then(Result::ok);
-        let is_admitted = self.admit(Asker::Activation(&write.grain.ty, write.token)).is_ok();
+        let is_admitted = self.admit(Requester::Activation(&write.grain.ty, write.token)).is_ok();
         link.filter(|link| is_admitted && !link.pool.is_outdated()).map_or(0, |link| link.basis)
     }
 
@@ -268,7 +276,7 @@ impl StateStore for PostgresStore {
                 copy::before_use(&link, &range.grain, Some(&range.slot)).await?;
                 link.tables.submit(range.clone()).await
             };
-            self.route(Asker::Nobody, |source| source.rows(range.clone()), read).await
+            self.route(Requester::Nobody, |source| source.rows(range.clone()), read).await
         })
     }
 
@@ -277,36 +285,36 @@ impl StateStore for PostgresStore {
             copy::before_use(&link, grain, None).await?;
             link.inboxes.submit(InboxRange { grain: grain.clone(), from, limit }).await
         };
-        Box::pin(self.route(Asker::Nobody, move |source| source.inbox(grain, from, limit), read))
+        Box::pin(self.route(Requester::Nobody, move |source| source.inbox(grain, from, limit), read))
     }
 
     fn due<'a>(&'a self, now_ms: u64, after: Option<&'a GrainId>, limit: usize) -> Answer<'a, Page<GrainId>> {
         let read = move |link: Arc<Link>| async move { lists::due(&link, 0..=now_ms, after, limit).await };
-        Box::pin(self.route(Asker::Nobody, move |source| source.due(now_ms, after, limit), read))
+        Box::pin(self.route(Requester::Nobody, move |source| source.due(now_ms, after, limit), read))
     }
 
     fn parked<'a>(&'a self, after: Option<&'a GrainId>, limit: usize) -> Answer<'a, Page<GrainId>> {
         let never = MessageId::NEVER_MS;
         let read = move |link: Arc<Link>| async move { lists::due(&link, never..=never, after, limit).await };
-        Box::pin(self.route(Asker::Nobody, move |source| source.parked(after, limit), read))
+        Box::pin(self.route(Requester::Nobody, move |source| source.parked(after, limit), read))
     }
 
     fn slots<'a>(&'a self, ty: &'a GrainType) -> Answer<'a, Vec<String>> {
         let read = move |link: Arc<Link>| async move { lists::slots(&link, ty).await };
-        Box::pin(self.route(Asker::Nobody, move |source| source.slots(ty), read))
+        Box::pin(self.route(Requester::Nobody, move |source| source.slots(ty), read))
     }
 
     fn scan(&self, scan: Scan) -> Answer<'_, Page<Scanned>> {
         Box::pin(async move {
             let scan = &scan;
             let read = |link: Arc<Link>| async move { lists::scan(&link, scan).await };
-            self.route(Asker::Nobody, |source| source.scan(scan.clone()), read).await
+            self.route(Requester::Nobody, |source| source.scan(scan.clone()), read).await
         })
     }
 }
 
-impl<'a> Asker<'a> {
-    /// Those of this node. Another counts its activations by itself, and judges a part when it hands it over.
+impl<'a> Requester<'a> {
+    /// The tokens of this node's activations. Another node numbers its own, and checks a part when it hands it over.
     fn tokens(self) -> impl Iterator<Item = (&'a GrainType, Token)> {
         let (one, parts) = match self {
             Self::Activation(ty, token) => (Some((ty, token)), &[][..]),
@@ -323,10 +331,10 @@ async fn commit(link: Arc<Link>, commit: Commit) -> Result<(), StoreError> {
     link.commit(commit).await
 }
 
-async fn keep_looking(store: Weak<PostgresStore>) {
+async fn refresh_loop(store: Weak<PostgresStore>) {
     while let Some(store) = store.upgrade() {
-        let _logged_there = store.watch.look().await.is_ok();
-        let period = if store.has_tried() { LOOK_PERIOD } else { JOIN_PERIOD };
+        let _logged_there = store.watch.refresh().await.is_ok();
+        let period = if store.has_tried() { REFRESH_PERIOD } else { JOIN_PERIOD };
         drop(store);
         tokio::time::sleep(period).await;
     }

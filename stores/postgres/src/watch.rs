@@ -1,5 +1,7 @@
-//! Looks at the database over a connection of its own, and decides where operations go. It looks twice a second, and
-//! whenever an operation is refused as outdated.
+//! Polls the database over a connection of its own, and decides where operations go.
+//!
+//! A *refresh* runs twice a second, and whenever an operation is refused as outdated. It finds the primary, reads its
+//! facts, lets `history` check them, and starts a new link if the stamp or the host has changed.
 
 use std::sync::{
     Arc, OnceLock,
@@ -18,7 +20,7 @@ use crate::{
     deps::Deps,
     error::{Error, Failure, Verdict},
     findings,
-    groups::Raise,
+    groups::RaiseFloor,
     health::Warnings,
     history::History,
     link::Link,
@@ -43,11 +45,11 @@ pub(crate) struct Watch {
     pub(crate) history: Arc<Mutex<History>>,
     pub(crate) resets: tokio::sync::watch::Sender<u64>,
     pub(crate) route: Mutex<Route>,
-    /// Locked for the whole of a look.
+    /// Locked for the whole of a refresh.
     pub(crate) connection: tokio::sync::Mutex<Option<Connection>>,
-    looks: AtomicU64,
-    /// Whether any look has ended, also with an error.
-    pub(crate) has_looked: AtomicBool,
+    refresh_count: AtomicU64,
+    /// Whether any refresh has ended, also with an error.
+    pub(crate) has_refreshed: AtomicBool,
     /// The target that the built-in store is known to be sealed for.
     sealed_for: OnceLock<String>,
 }
@@ -56,13 +58,14 @@ pub(crate) struct Watch {
 pub(crate) struct Route {
     /// Whether the built-in store serves. It does so until it is sealed, also while the database is down.
     pub(crate) is_built_in: bool,
-    /// `None` if a look must come first.
+    /// `None` if a refresh must come first.
     pub(crate) link: Option<Result<Arc<Link>, Error>>,
 }
 
 impl Watch {
     pub(crate) fn new(settings: Settings, deps: Deps, source: Arc<dyn MoveSource>) -> Self {
-        let (cluster, generation, history, resets, route, connection, looks, sealed_for) = Default::default();
+        let (cluster, generation, history, resets, route, connection, refresh_count, sealed_for) =
+            Default::default();
         Self {
             settings,
             deps,
@@ -74,8 +77,8 @@ impl Watch {
             resets,
             route,
             connection,
-            looks,
-            has_looked: AtomicBool::new(false),
+            refresh_count,
+            has_refreshed: AtomicBool::new(false),
             sealed_for,
         }
     }
@@ -93,16 +96,16 @@ impl Watch {
         }
     }
 
-    /// Returns what a look has found that began after this call. Callers that wait together share one.
-    pub(crate) async fn look(&self) -> Result<Arc<Link>, Error> {
+    /// Returns the result of a refresh that began after this call. Callers that wait together share one.
+    pub(crate) async fn refresh(&self) -> Result<Arc<Link>, Error> {
         self.cluster()?;
-        let before = self.looks.load(Ordering::SeqCst);
+        let before = self.refresh_count.load(Ordering::SeqCst);
         let mut connection = self.connection.lock().await;
         let last = self.route.lock().link.clone();
-        if let Some(found) = last.clone().filter(|_| self.looks.load(Ordering::SeqCst) != before) {
+        if let Some(found) = last.clone().filter(|_| self.refresh_count.load(Ordering::SeqCst) != before) {
             return found;
         }
-        self.looks.fetch_add(1, Ordering::SeqCst);
+        self.refresh_count.fetch_add(1, Ordering::SeqCst);
         // The server's name may lead to the right database by now.
         connection.take_if(|_| matches!(last, Some(Err(_))));
         let found = Box::pin(self.find_link(&mut connection)).await;
@@ -116,7 +119,7 @@ impl Watch {
         route.is_built_in =
             found.as_ref().map_or(route.is_built_in, |link| link.phase() == MovePhase::Waiting);
         route.link = Some(found.clone());
-        self.has_looked.store(true, Ordering::SeqCst);
+        self.has_refreshed.store(true, Ordering::SeqCst);
         found
     }
 
@@ -134,8 +137,8 @@ impl Watch {
     async fn find_link(&self, place: &mut Option<Connection>) -> Result<Arc<Link>, Error> {
         let connection = self.connected(place).await?;
         let link = self.settle(connection).await?;
-        let stray_count = std::mem::take(&mut link.pool.health.lock().stray_count);
-        self.history.lock().stats.failures += stray_count;
+        let stale_stamp_count = std::mem::take(&mut link.pool.health.lock().stale_stamp_count);
+        self.history.lock().stats.failures += stale_stamp_count;
         if !link.pool.health.lock().needs_probe() {
             return Ok(link);
         }
@@ -255,7 +258,7 @@ impl Watch {
         }
     }
 
-    /// Ends the activations if the database is not the one that they know, and tells of lost writes (P6).
+    /// Ends the activations if the database is not the one that they know, and logs lost writes (P6).
     async fn compare(&self, connection: &mut Connection, facts: &Facts) -> Result<(), Failure> {
         let has_changed = self.history.lock().observe(facts)?;
         if has_changed {
@@ -305,7 +308,7 @@ impl Watch {
         }
         let shards = self.history.lock().shards.clone();
         let floors =
-            shards.iter().map(|((ty, shard), grant)| Raise::again(ty, Some(*shard), *grant)).collect();
+            shards.iter().map(|((ty, shard), grant)| RaiseFloor::again(ty, Some(*shard), *grant)).collect();
         match link.raise_all(floors).await {
             Ok(()) => {}
             Err(StoreError::Moved(_)) => return Ok(None),

@@ -1,4 +1,4 @@
-//! Hands the driver a socket whose TLS is settled, with the hash that binds a SCRAM login to it
+//! Hands the driver a socket that has finished its TLS negotiation, with the hash for SCRAM's channel binding
 //! (`tls-server-end-point`, RFC 5929).
 
 use std::{

@@ -1,4 +1,11 @@
-//! One connection. It has no task: the caller of a statement drives it, and so sees the warnings of that statement.
+//! One connection to a server.
+//!
+//! tokio-postgres usually runs each connection on a task of its own. Here the caller of a statement drives it, and so
+//! sees the warnings of that statement. This matters because PostgreSQL reports a commit that no replica has confirmed
+//! as a success with a warning (P10).
+//!
+//! A connection stays open only if the server has answered, with a result or an ordinary error. A timeout, a fatal
+//! error or a dropped future closes it. `login`, `tls` and `channel` open it, and `values` has arguments and results.
 
 mod channel;
 mod login;
@@ -69,7 +76,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Reads what the server has sent unasked, such as its goodbye.
+    /// Whether the connection is still open. Reads what the server has sent unasked, such as a notice of shutdown.
     pub(crate) fn is_open(&mut self) -> bool {
         let cx = &mut Context::from_waker(Waker::noop());
         self.driver.take_if(|driver| self.endpoint.drive(driver, cx, &mut None).is_ready());

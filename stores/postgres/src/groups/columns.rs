@@ -1,4 +1,4 @@
-//! The arrays that name the tokens and states of a group, and the check of the floors that come back.
+//! Encodes a group's tokens and states as parallel arrays, and checks the floors that the server returns.
 
 use millet_core::{
     GrainId, GrainType, ShardId,
@@ -10,7 +10,8 @@ use crate::{
     connection::Argument,
 };
 
-/// Shards share so many locks, since the server has room for about 64 a transaction. Part of the schema's version.
+/// The number of advisory locks that all shards share (lock striping). The server has room for about 64 locks a
+/// transaction. The number is part of the schema's version.
 const SHARD_LOCKS: u64 = 32;
 
 #[derive(Default)]

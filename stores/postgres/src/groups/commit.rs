@@ -1,4 +1,4 @@
-//! Commits, as the procedure `commit_all` takes and answers them.
+//! The general path of a commit: encodes a group for the procedure `commit_all`, which gives each its own outcome.
 
 use millet_core::{
     GrainId, sabotage,
@@ -15,7 +15,7 @@ use crate::{
     pool::Pool,
 };
 
-/// What a part, row or message counts beside its bytes. It bounds the work of one statement.
+/// The fixed size that each part, row or message adds to its bytes. It bounds the work of one statement.
 const ITEM_BYTES: usize = 256;
 
 /// A part, with the floor and the version that the server has found.
@@ -29,7 +29,7 @@ impl Operation for Commit {
         self.parts().iter().map(|part| part.bytes() + items(part) * ITEM_BYTES).sum()
     }
 
-    fn place(&self) -> impl Ord {
+    fn lock_order(&self) -> impl Ord {
         self.parts().iter().map(state).min()
     }
 
@@ -76,7 +76,7 @@ impl Operation for Commit {
     }
 }
 
-/// Heads are locked in this order.
+/// The state that a part writes. The states' rows in the table `heads` are locked in this order.
 pub(super) fn state(part: &Part) -> (&GrainId, &str) {
     (part.write().grain, part.write().slot)
 }
@@ -96,7 +96,7 @@ fn ordered_parts<'a>(group: &[&'a Commit]) -> (Vec<&'a Part>, Vec<i32>) {
     (parts, order)
 }
 
-/// The messages, and the limit of the budget with each commit's first message to a growing one.
+/// The messages. A commit's first message to each inbox budget that it grows comes with that budget's limit.
 fn messages<'a>(group: &[&'a Commit]) -> (Vec<&'a Outgoing>, Vec<Option<i64>>) {
     let all = group.iter().flat_map(|commit| {
         let mut growing = commit.growing_budgets();
@@ -109,7 +109,7 @@ fn messages<'a>(group: &[&'a Commit]) -> (Vec<&'a Outgoing>, Vec<Option<i64>>) {
     all.unzip()
 }
 
-/// The first floor that refuses a part, or else the first version.
+/// Why a commit was refused: the first floor that fences a part, or else the first version that differs.
 fn refusal(era: Era, commit: &Commit, found: &[Found<'_>]) -> StoreError {
     let own =
         || commit.parts().iter().filter_map(|own| found.iter().find(|(part, _)| std::ptr::eq(*part, own)));

@@ -1,4 +1,4 @@
-//! Pages that the move copies, as the procedure `copy_pages` takes them.
+//! Encodes pages of the migration from the built-in store, for the procedure `copy_pages`.
 
 use bytes::Bytes;
 use millet_core::{
@@ -44,7 +44,7 @@ impl Operation for CopyPage {
         self.value().map_or(0, <[u8]>::len) + rows.sum::<usize>()
     }
 
-    fn place(&self) -> impl Ord {
+    fn lock_order(&self) -> impl Ord {
         &self.grain
     }
 

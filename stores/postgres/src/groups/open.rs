@@ -13,7 +13,7 @@ use super::{
 use crate::{connection::column, pool::Pool};
 
 /// Raises the floor of a shard, or without one that of the type.
-pub(crate) struct Raise {
+pub(crate) struct RaiseFloor {
     ty: GrainType,
     shard: Option<ShardId>,
     token: Token,
@@ -27,7 +27,7 @@ pub(crate) struct Read<const IS_OPEN: bool> {
     pub(crate) token: Token,
 }
 
-impl Raise {
+impl RaiseFloor {
     pub(crate) fn new(ty: &GrainType, shard: Option<ShardId>, grant: Grant, session: SessionId) -> Self {
         Self { ty: ty.clone(), shard, token: Token { epoch: Epoch { grant, activation: 0 }, session } }
     }
@@ -38,10 +38,10 @@ impl Raise {
     }
 }
 
-impl Operation for Raise {
+impl Operation for RaiseFloor {
     type Output = ();
 
-    fn place(&self) -> impl Ord {
+    fn lock_order(&self) -> impl Ord {
         (&self.ty, self.shard)
     }
 
@@ -60,7 +60,7 @@ impl<const IS_OPEN: bool> Operation for Read<IS_OPEN> {
     type Output = Stored;
     const WRITES: bool = IS_OPEN;
 
-    fn place(&self) -> impl Ord {
+    fn lock_order(&self) -> impl Ord {
         (&self.grain, &self.slot)
     }
 

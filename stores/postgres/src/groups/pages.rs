@@ -1,4 +1,4 @@
-//! Pages of tables and inboxes, as the functions `read_tables` and `read_inboxes` take and answer them.
+//! Reads pages of tables and inboxes in groups, through the functions `read_tables` and `read_inboxes`.
 
 use bytes::Bytes;
 use millet_core::{
@@ -39,7 +39,7 @@ impl Operation for RowRange {
         self.start.len() + self.end.as_ref().map_or(0, Bytes::len)
     }
 
-    fn place(&self) -> impl Ord {}
+    fn lock_order(&self) -> impl Ord {}
 
     async fn send(pool: &Pool, group: &[&Self]) -> Answers<RowPage> {
         let arguments: [&dyn Argument; _] = [
@@ -68,7 +68,7 @@ impl Operation for InboxRange {
     type Output = Page<Incoming>;
     const WRITES: bool = false;
 
-    fn place(&self) -> impl Ord {}
+    fn lock_order(&self) -> impl Ord {}
 
     async fn send(pool: &Pool, group: &[&Self]) -> Answers<Page<Incoming>> {
         let arguments: [&dyn Argument; _] = [

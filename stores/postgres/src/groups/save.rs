@@ -1,4 +1,7 @@
-//! Commits on the short path, as the procedures `save_all` and `save_with_items` take and answer them.
+//! The optimistic fast path of a commit, through the procedures `save_all` and `save_with_items`.
+//!
+//! They update the existing rows of a whole group with set-based SQL, and store all or nothing. If a commit does not
+//! fit, the group is sent again without it. `link` passes that commit to the general path (`commit`) for its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,10 +22,10 @@ use crate::{
     pool::Pool,
 };
 
-/// A group is sent so often, each time without the commits that have stopped it.
+/// The most attempts for a group. Each leaves out the commits that have stopped an earlier one.
 const TRIES: usize = 2;
 
-/// A commit whose states probably have heads.
+/// A commit whose states probably have their rows in the table `heads` already.
 pub(crate) struct Save(Commit);
 
 /// The parts of a group in the order of their locks, and the index of each one's commit.
@@ -48,7 +51,7 @@ impl Operation for Save {
     }
 
     /// Its parts are sorted with those of the others.
-    fn place(&self) -> impl Ord {}
+    fn lock_order(&self) -> impl Ord {}
 
     async fn send(pool: &Pool, group: &[&Self]) -> Answers<bool> {
         let mut left: Vec<_> = group.iter().map(|save| Some(&save.0)).collect();
@@ -114,7 +117,7 @@ impl<'a> Parts<'a> {
         Self { all, commits }
     }
 
-    /// The items of one kind, after the position of each one's part.
+    /// The items of one kind, and the position of each one's part.
     fn items<T: 'a>(&self, of: fn(&'a Part) -> &'a [T]) -> (Vec<i32>, Vec<&'a T>) {
         (1..)
             .zip(&self.all)
@@ -122,8 +125,8 @@ impl<'a> Parts<'a> {
             .unzip()
     }
 
-    /// The messages in their own order, each after the position of a part of its commit. A commit's first message to a
-    /// growing budget also has the room that the group's earlier messages leave there.
+    /// The messages in their own order, each with the position of a part of its commit. A commit's first message to an
+    /// inbox budget that it grows also has the room that the group's earlier messages leave there.
     fn messages(&self, group: &[Option<&'a Commit>]) -> (Vec<i32>, Vec<&'a Outgoing>, Vec<Option<i64>>) {
         let mut positions = vec![0; group.len()];
         (1..).zip(&self.commits).for_each(|(position, at)| positions[*at] = position);

@@ -1,5 +1,5 @@
-//! Copies floors, states and inboxes unless the database has them. A copy goes on where any earlier one has stopped.
-//! Outside a move, the functions named `before` do nothing.
+//! Copy on access: copies floors, states and inboxes that the database lacks. A copy resumes any earlier one.
+//! Outside a move, the functions named `before_*` copy nothing.
 
 use std::{ops::Bound, time::Duration};
 
@@ -11,13 +11,13 @@ use millet_core::{
 
 use crate::{
     codec,
-    groups::{CopyPage, Raise},
+    groups::{CopyPage, RaiseFloor},
     link::Link,
 };
 
-/// An operation copies for so long. Then it is `Unavailable`, and its repeat goes on.
+/// How long one operation copies. Then it is `Unavailable`, and its retry continues the copy.
 pub(super) const COPY_TIME: Duration = Duration::from_secs(3);
-/// A link remembers so many finished copies. One that it has forgotten costs a read.
+/// The most finished copies that a link remembers. A forgotten one costs a read.
 const REMEMBERED: usize = 65_536;
 
 pub(crate) async fn before_commit(link: &Link, commit: &Commit) -> Result<(), StoreError> {
@@ -34,7 +34,7 @@ pub(crate) async fn before_commit(link: &Link, commit: &Commit) -> Result<(), St
     Ok(())
 }
 
-/// Before the use of a state, or without a name of the grain's inbox.
+/// Copies a state before it is used, or the grain's inbox if `slot` is `None`.
 pub(crate) async fn before_use(link: &Link, grain: &GrainId, slot: Option<&str>) -> Result<(), StoreError> {
     slot.map_or(Ok(()), codec::check_slot)?;
     if link.phase() != MovePhase::Moving {
@@ -55,7 +55,7 @@ pub(crate) async fn before_use(link: &Link, grain: &GrainId, slot: Option<&str>)
     Ok(())
 }
 
-/// Before any token of the type is judged.
+/// Copies a type's floors, before any of its tokens is checked.
 pub(crate) async fn before_type(link: &Link, ty: &GrainType) -> Result<(), StoreError> {
     if link.phase() != MovePhase::Moving {
         return Ok(());
@@ -64,15 +64,15 @@ pub(crate) async fn before_type(link: &Link, ty: &GrainType) -> Result<(), Store
     let mut copied = tokio::time::timeout(COPY_TIME, link.copied_types.lock()).await.map_err(busy)?;
     if !copied.contains(ty) {
         let floors = link.source.floors(ty).await?;
-        let mut all = vec![Raise::again(ty, None, Grant { generation: floors.generation, index: 0 })];
-        all.extend(floors.shards.into_iter().map(|(shard, grant)| Raise::again(ty, Some(shard), grant)));
+        let mut all = vec![RaiseFloor::again(ty, None, Grant { generation: floors.generation, index: 0 })];
+        all.extend(floors.shards.into_iter().map(|(shard, grant)| RaiseFloor::again(ty, Some(shard), grant)));
         link.raise_all(all).await?;
         copied.insert(ty.clone());
     }
     Ok(())
 }
 
-/// Whatever became of a copy, the operation behind it was not sent.
+/// Turns a copy's `Unknown` into `Unavailable`: the operation that waited for the copy was not sent.
 pub(crate) fn not_done(error: StoreError) -> StoreError {
     if let StoreError::Unknown(why) = error { StoreError::Unavailable(why) } else { error }
 }

@@ -1,4 +1,4 @@
-//! Copies all inboxes, and then all states, type by type. The cursors are in the database, so any node can go on.
+//! The backfill: copies all inboxes, and then all states, type by type. Its cursors are in the database.
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
