@@ -1,4 +1,4 @@
-//! From one encoding to another, without a type: whatever a deserializer says is said to a serializer.
+//! Transcodes without a type: passes each value of a deserializer on to a serializer.
 
 use std::{cell::Cell, fmt};
 
@@ -7,11 +7,11 @@ use serde::{
     ser::{Error as _, Serialize, SerializeMap, SerializeSeq, Serializer},
 };
 
-/// Serializes what a deserializer holds. Once: a second time it is an error.
+/// Serializes the value that a deserializer holds. A second use is an error.
 pub struct Copy<D>(Cell<Option<D>>);
 
 impl<D> Copy<D> {
-    /// Of what `from` holds.
+    /// Wraps a deserializer.
     pub fn new(from: D) -> Self {
         Self(Cell::new(Some(from)))
     }

@@ -1,5 +1,7 @@
-//! Whether two values are the same, as far as serde sees them: a number for each, made of everything that their
-//! `Serialize` says, types included. Maps and sets that list the same things in another order are the same.
+//! A 64-bit hash of any `Serialize` value, to compare two values whose type need not have `PartialEq`.
+//!
+//! It covers everything that serde sees, the widths of numbers included. The order within maps and sequences does not
+//! count, because serde writes a set like a list.
 
 use serde::ser::{
     Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
@@ -8,12 +10,12 @@ use serde::ser::{
 
 use crate::{Error, collect::collect_in_loops, scan::short_word, stack};
 
-/// The number of a value.
+/// Hashes a value.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
     value.serialize(Digest { level: 0 })
 }
 
-/// What kind of value it is: the same bits as another kind are another value.
+/// A type tag, so that equal bits of different types hash differently.
 #[derive(Clone, Copy)]
 enum Kind {
     Bool,
@@ -49,7 +51,7 @@ impl Kind {
     }
 }
 
-/// The halves of a product, one over the other: every bit of both counts.
+/// A folded multiply: the xor of both halves of a 128-bit product.
 #[inline]
 fn mix(a: u64, b: u64) -> u64 {
     let (low, high) = (a ^ 0x9E37_79B9_7F4A_7C15).carrying_mul(b ^ 0xD1B5_4A32_D192_ED03, 0);
@@ -88,7 +90,7 @@ impl Digest {
     }
     #[cold]
     fn on_new_stack(self, value: &dyn Part) -> Result<u64, Error> {
-        stack::on_new_stack(stack::MORE, || value.digest(self))
+        stack::on_new_stack(stack::NEW_STACK_BYTES, || value.digest(self))
     }
     #[inline]
     fn inside(self, kind: Kind, seed: u64) -> Inside {
@@ -147,7 +149,7 @@ impl Serializer for Digest {
     fn serialize_u128(self, v: u128) -> Result<u64, Error> {
         Ok(wide(Kind::Unsigned(16), v))
     }
-    /// What is no number is one value, whatever its bits.
+    /// All NaNs hash alike.
     fn serialize_f32(self, v: f32) -> Result<u64, Error> {
         Ok(of(Kind::Float(4), if v.is_nan() { f32::NAN } else { v }.to_bits().into()))
     }
@@ -227,7 +229,7 @@ impl Serializer for Digest {
     }
 }
 
-/// A sum over what is inside: the order does not count, because sets and maps have none.
+/// Hashes a container as the sum of its entries' hashes, so that their order does not count. Tuples add the position.
 pub(crate) struct Inside {
     digest: Digest,
     kind: Kind,

@@ -51,11 +51,11 @@ pub(crate) type Read = fn(&str, &[usize], &mut Seen, &mut dyn FnMut(&dyn Value))
 /// As [`read_stored`], but it only lends the value to `look`.
 pub(crate) fn read<T: Serialize + for<'de> Deserialize<'de>>(
     json: &str,
-    unwanted: &[usize],
+    poisoned: &[usize],
     seen: &mut Seen,
     look: &mut dyn FnMut(&dyn Value),
 ) -> Result<(), Error> {
-    match read_stored::<T>(json, unwanted, seen) {
+    match read_stored::<T>(json, poisoned, seen) {
         Ok(ref value) => look(value),
         Err(error) => return Err(error),
     }

@@ -1,6 +1,6 @@
-//! Why a value could not be written or read, and where in it, in the words of JSON.
+//! The codec's error: a message in JSON's terms, and the path of the value at fault.
 //!
-//! The path is gathered while the error travels outwards: what succeeds pays nothing for it.
+//! The path is built while the error propagates outwards, so a successful read or write pays nothing for it.
 
 use std::fmt::{self, Display, Write as _};
 
@@ -23,7 +23,7 @@ pub struct Error(Box<Inner>);
 struct Inner {
     /// From the inside out.
     path: Vec<Step>,
-    what: What,
+    what: Cause,
 }
 
 enum Step {
@@ -31,8 +31,8 @@ enum Step {
     Item(usize),
 }
 
-enum What {
-    Said(String),
+enum Cause {
+    Message(String),
     Missing { field: &'static str, unread: Vec<String> },
 }
 
@@ -47,7 +47,7 @@ pub struct Missing {
 
 impl Error {
     pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self(Box::new(Inner { path: Vec::new(), what: What::Said(what.into()) }))
+        Self(Box::new(Inner { path: Vec::new(), what: Cause::Message(what.into()) }))
     }
 
     #[cold]
@@ -67,21 +67,21 @@ impl Error {
         self
     }
 
-    /// The object in which a member is missing has these others, which nobody reads.
+    /// Adds the unknown members of the object to the error for a missing field.
     #[cold]
     pub(crate) fn beside(mut self, others: impl FnOnce() -> Vec<String>) -> Self {
-        if let (What::Missing { unread, .. }, true) = (&mut self.0.what, self.0.path.is_empty()) {
+        if let (Cause::Missing { unread, .. }, true) = (&mut self.0.what, self.0.path.is_empty()) {
             *unread = others();
         }
         self
     }
 
-    /// It is about what was written a moment ago.
+    /// Rewords a read error for a value that has just been written and does not read back.
     #[cold]
     pub(crate) fn read_back(mut self) -> Self {
-        self.0.what = What::Said(match self.0.what {
-            What::Said(what) => format!("would not be read back: {what}"),
-            What::Missing { field, .. } => {
+        self.0.what = Cause::Message(match self.0.what {
+            Cause::Message(what) => format!("would not be read back: {what}"),
+            Cause::Missing { field, .. } => {
                 format!("would not be read back: {field} is not written; give it #[serde(default)]")
             }
         });
@@ -90,14 +90,14 @@ impl Error {
 
     /// Whether a field has two members.
     pub(crate) fn is_twice(&self) -> bool {
-        matches!(&self.0.what, What::Said(what) if what.ends_with(TWICE))
+        matches!(&self.0.what, Cause::Message(what) if what.ends_with(TWICE))
     }
 
     /// The missing member, if that is what is wrong.
     pub fn missing(&self) -> Option<Missing> {
         match &self.0.what {
-            What::Missing { field, unread } => Some(Missing { field, unread: unread.clone() }),
-            What::Said(_) => None,
+            Cause::Missing { field, unread } => Some(Missing { field, unread: unread.clone() }),
+            Cause::Message(_) => None,
         }
     }
 
@@ -131,15 +131,17 @@ impl Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let path = self.short_path();
         match &self.0.what {
-            What::Said(what) if path.is_empty() => f.write_str(what),
+            Cause::Message(what) if path.is_empty() => f.write_str(what),
             // A value that is copied without a type reports the error again at each level.
-            What::Said(what) if what.starts_with('…') => f.write_str(what),
-            What::Said(what) if what.starts_with("field ") && what.matches(": field ").count() >= ENDS => {
+            Cause::Message(what) if what.starts_with('…') => f.write_str(what),
+            Cause::Message(what)
+                if what.starts_with("field ") && what.matches(": field ").count() >= ENDS =>
+            {
                 write!(f, "… {what}")
             }
-            What::Said(what) => write!(f, "field {path}: {what}"),
-            What::Missing { field, .. } if path.is_empty() => write!(f, "field {field} is missing"),
-            What::Missing { field, .. } => write!(f, "field {path}.{field} is missing"),
+            Cause::Message(what) => write!(f, "field {path}: {what}"),
+            Cause::Missing { field, .. } if path.is_empty() => write!(f, "field {field} is missing"),
+            Cause::Missing { field, .. } => write!(f, "field {path}.{field} is missing"),
         }
     }
 }
@@ -181,7 +183,7 @@ impl de::Error for Error {
         Self::new(format!("unknown field {}; known: {}", text(found), list(known)))
     }
     fn missing_field(field: &'static str) -> Self {
-        let what = What::Missing { field, unread: Vec::new() };
+        let what = Cause::Missing { field, unread: Vec::new() };
         Self(Box::new(Inner { path: Vec::new(), what }))
     }
     fn duplicate_field(field: &'static str) -> Self {
@@ -201,7 +203,7 @@ pub(crate) fn text(all: &str) -> String {
     }
 }
 
-/// What serde expects, for people who write JSON.
+/// Translates serde's description of the expected type into JSON's terms.
 fn wanted(expected: &dyn Expected) -> String {
     let said = expected.to_string();
     let items = |n: &str| format!("a list of {n} items");

@@ -1,4 +1,4 @@
-//! What lies in a list, an object or a variant, one after the other, as serde asks for it.
+//! serde's accessors for the contents of a list, an object and an enum variant.
 
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer as _, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
@@ -6,7 +6,7 @@ use serde::de::{
 
 use crate::{
     Error,
-    key::{Key, Unwanted},
+    key::{Key, Poisoned},
     read::Reader,
     scan::Cursor,
 };
@@ -61,13 +61,13 @@ fn in_member(error: Error, reader: &Reader<'_>, at: usize) -> Error {
     error.in_member(&Cursor { at, ..reader.cursor }.key().unwrap_or_default())
 }
 
-/// Adds to the error for a missing field which members nobody reads, of the object at `start`.
+/// Adds the unknown members of the object at `start` to the error for a missing field.
 #[cold]
 pub(crate) fn beside_others(error: Error, start: Cursor<'_>, fields: &'static [&'static str]) -> Error {
     error.beside(|| crate::raw::others(start, fields))
 }
 
-/// The error for an object, or a list after so many items, that goes on where its type ends.
+/// The error for an object or a list that has more entries than its type reads.
 #[cold]
 pub(crate) fn too_long(item_count: Option<usize>) -> Error {
     match item_count {
@@ -98,8 +98,8 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
     #[inline]
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
         let reader = &mut *self.reader;
-        let value = match reader.is_unwanted()? {
-            true => seed.deserialize(Unwanted(reader)),
+        let value = match reader.is_poisoned()? {
+            true => seed.deserialize(Poisoned(reader)),
             false => seed.deserialize(reader),
         };
         match value {
@@ -118,7 +118,7 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
         let text = self.0.cursor.key()?;
         let variant = seed.deserialize(Key { text, reader: &mut *self.0 })?;
-        if self.0.is_unwanted()? {
+        if self.0.is_poisoned()? {
             return Err(Error::new("a variant that nobody may read"));
         }
         Ok((variant, self))

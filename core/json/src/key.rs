@@ -1,4 +1,4 @@
-//! Names of members as values: JSON has only text there, types have numbers, too.
+//! Reads and writes map keys. JSON's keys are always strings, and a type's may be numbers or booleans too.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use crate::{
     Error, Form, SOME,
     read::{Reader, out_of_range, visit_text, wide_in},
     resolve::SPOILED,
-    scan::{Number, number_in, odd_number},
+    scan::{Number, non_finite_in, number_in},
     write::Writer,
 };
 
@@ -22,7 +22,7 @@ pub(crate) struct Key<'a, 'de> {
     pub reader: &'a mut Reader<'de>,
 }
 
-/// What a text without an escape stands for if it is no text.
+/// The number or boolean that an unescaped key can stand for.
 enum Scalar<'a> {
     Number(Number<'a>),
     Float(f64),
@@ -33,11 +33,11 @@ fn scalar(text: &str) -> Option<Scalar<'_>> {
     match text {
         "true" => Some(Scalar::Bool(true)),
         "false" => Some(Scalar::Bool(false)),
-        _ => odd_number(text).map(Scalar::Float).or_else(|| number_in(text).map(Scalar::Number)),
+        _ => non_finite_in(text).map(Scalar::Float).or_else(|| number_in(text).map(Scalar::Number)),
     }
 }
 
-/// Whether a name may be taken for something else than text.
+/// Whether a key could be misread: as a number, a boolean, or the wrapper `$some`.
 pub(crate) fn is_doubtful(text: &str) -> bool {
     SOME.contains(text) && SOME.len() == text.len() + 2 || scalar(text).is_some()
 }
@@ -112,13 +112,13 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match odd_number(&self.text).or_else(|| number_in(&self.text)?.to_f64()) {
+        match non_finite_in(&self.text).or_else(|| number_in(&self.text)?.to_f64()) {
             Some(n) => visitor.visit_f64(n),
             None => Err(self.other(&visitor)),
         }
     }
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match (odd_number(&self.text), number_in(&self.text).and_then(Number::to_f32)) {
+        match (non_finite_in(&self.text), number_in(&self.text).and_then(Number::to_f32)) {
             (Some(n), _) => visitor.visit_f64(n),
             (None, Some(n)) => visitor.visit_f32(n),
             (None, None) => Err(self.other(&visitor)),
@@ -176,10 +176,10 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     }
 }
 
-/// A member that nobody may read: bytes that are no text fit no type. Whoever passes over it does not notice.
-pub(crate) struct Unwanted<'a, 'de>(pub &'a mut Reader<'de>);
+/// A poisoned value. It yields invalid UTF-8, so a field that reads it fails, while skipping it succeeds.
+pub(crate) struct Poisoned<'a, 'de>(pub &'a mut Reader<'de>);
 
-impl<'de> Deserializer<'de> for Unwanted<'_, 'de> {
+impl<'de> Deserializer<'de> for Poisoned<'_, 'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

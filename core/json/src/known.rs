@@ -1,24 +1,24 @@
-//! What a type knows of a value, and how to recognise that value in another place.
+//! Fingerprints of a value without its unknown fields, to recognise it after it has moved to another place.
 
 use serde::Serialize;
 
 use crate::{
-    Copy, Error, Form, Written,
+    Copy, Error, Form, Written, ensure_stack,
     erased::Value,
     named,
     raw::{Inside, Node, members, parse},
-    roomy, write,
+    write,
 };
 
 /// A value as its type writes it, without unknown fields.
 pub struct Known {
     /// Its JSON.
     pub json: String,
-    /// The same for equal values of one type.
+    /// Its digest, which is the same for equal values of one type.
     pub whole: u64,
-    /// Of its field `id`, if it is a struct that has one.
+    /// The fingerprint of its field `id`, if it is a struct that has one.
     pub id: Option<u64>,
-    /// Of its field `kind`, likewise.
+    /// The fingerprint of its field `kind`, likewise.
     pub kind: Option<u64>,
 }
 
@@ -34,7 +34,7 @@ impl Known {
     fn new(value: &dyn Value) -> Result<Self, Error> {
         let (Written { json, shapes }, whole) = (value.written(false)?, value.digest()?);
         let node = parse(&json)?;
-        let [id, kind] = ["id", "kind"].map(|name| shapes.first(node.at).and(node.print_of(name)));
+        let [id, kind] = ["id", "kind"].map(|name| shapes.first(node.at).and(node.fingerprint_of(name)));
         Ok(Self { json, whole, id, kind })
     }
 }
@@ -47,7 +47,7 @@ pub fn has_id(json: &[u8]) -> bool {
 
 /// Whether two texts are the same JSON. The order of an object's members does not count.
 pub fn is_same(one: &str, other: &str) -> bool {
-    matches!((parse(one), parse(other)), (Ok(one), Ok(other)) if one.print == other.print)
+    matches!((parse(one), parse(other)), (Ok(one), Ok(other)) if one.fingerprint == other.fingerprint)
 }
 
 /// Whether a MessagePack `message` holds this JSON value, perhaps with further members. False for a value that serde
@@ -61,9 +61,13 @@ pub fn is_in_message(json: &str, message: &[u8]) -> bool {
 fn holds(node: &Node<'_>, wanted: &Node<'_>) -> bool {
     if let (Inside::Object(_), Inside::Object(members)) = (&node.inside, &wanted.inside) {
         let found = node.by_name();
-        if members.iter().all(|m| found.get(&*m.name).is_some_and(|value| value.print == m.value.print)) {
+        if members
+            .iter()
+            .all(|m| found.get(&*m.name).is_some_and(|value| value.fingerprint == m.value.fingerprint))
+        {
             return true;
         }
     }
-    node.print == wanted.print || node.children().any(|child| roomy(0, || holds(child, wanted)))
+    node.fingerprint == wanted.fingerprint
+        || node.children().any(|child| ensure_stack(0, || holds(child, wanted)))
 }

@@ -1,26 +1,41 @@
-//! JSON that is read back as what was written.
+//! A serde codec for JSON that round-trips exactly, for grain state and calls. [`named`] does the same for MessagePack.
 //!
-//! serde_json writes values that it does not read again: a float that is no number, a map with numbers as keys
-//! inside a tagged enum, a list in 128 others. Here they have a form, written with serde_json's own numbers and
-//! texts and so the same for everything that serde_json does read:
+//! Stored state must survive two things that serde_json does not handle.
+//!
+//! **Round trips.** serde_json writes values that it cannot read again: NaN, a map with integer keys inside a tagged
+//! enum, lists nested more than 128 deep. This codec reads them. It writes numbers and strings as serde_json does, and
+//! adds these forms:
 //!
 //! | value | JSON |
 //! |---|---|
 //! | `NaN`, the infinities | `"NaN"`, `"Infinity"`, `"-Infinity"` |
 //! | `Some` of something that is null itself | `{"$some":null}` ([`Form::Stored`]) |
-//! | an integer beyond ±(2^53 − 1) | text for readers who would round it ([`Form::Sent`]) |
+//! | an integer beyond ±(2^53 − 1) | a string, for readers that would round it ([`Form::Sent`]) |
 //!
-//! [`save`] and [`load`] are for what is kept: a value is written only if it can be read back and is the same,
-//! and what its type does not know of it stays.
+//! **Rolling upgrades.** An old build loads what a new one has saved. As in protobuf, unknown fields are preserved:
 //!
-//! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
-//! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
-//!   `shape`: which variant an object is; `variants`: those that a type does not know; `twice`: a field under two names.
-//! - `erased`: values without their types, so that [`load`] and [`save`] are compiled once.
-//! - `lost`: what a type does not know, and `keep` has no place for; `skips`: what it has skipped of a message.
-//! - `known`: recognises a value that has moved; `versioned`: the form of a value with a version.
-//! - `resolve` with `mismatch`: which texts stand for numbers or bytes; `quote`: long integers in JSON that others wrote.
-//! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack; `stack`: room for deep values.
+//! ```text
+//! stored  {"gold":5,"pet":"cat"}   by a new build
+//! load    Player { gold: 5 }       by an old build; `pet` goes into `Kept`
+//! save    {"gold":6,"pet":"cat"}
+//! ```
+//!
+//! Invariants:
+//!
+//! - [`save`] returns only JSON that it has read back as a value with the same digest. Otherwise it fails.
+//! - An unknown field goes back only into an object that `keep` recognises as the same. Else it is dropped and reported.
+//! - Nesting is limited to [`LEVELS`], and a deep value continues on a new stack instead of overflowing (`stack`).
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | `write`, `read`, `inside`, `key` | the serializer and the deserializer |
+//! | `scan`, `raw`, `error` | the tokenizer; an untyped tree; error messages with paths |
+//! | `digest`, `erased` | a hash of any value; type erasure, so that [`load`] and [`save`] are compiled once |
+//! | `keep`, `shape`, `variants`, `lost`, `twice`, `known`, `versioned` | unknown fields, and versions, of stored values |
+//! | `resolve`, `mismatch`, `quote` | numbers and bytes that callers send as strings |
+//! | `travel`, `parameters`, `skips` | a call's arguments: from JSON to MessagePack, renamed ones, unknown ones |
+//!
+//! In this crate, a *text* is a JSON string, a *member* a name with its value, and an *item* an element of a list.
 
 mod collect;
 mod copy;
@@ -61,19 +76,19 @@ pub use self::{
 };
 use self::{
     erased::{Read, Value},
-    keep::Back,
+    keep::Merged,
     read::{Reader, Seen, read_sent, read_stored},
     resolve::Guess,
     shape::Shapes,
-    stack::roomy,
+    stack::ensure_stack,
     write::Writer,
 };
 
-/// Lists and objects that may lie in one another.
+/// The deepest nesting of lists and objects.
 pub const LEVELS: usize = 1000;
-/// The one member of an object that stands for `Some` of what is null itself.
+/// The only key of the object that stands for `Some` of a value that is written as null.
 const SOME: &str = "\"$some\"";
-/// What serde_json's `RawValue` says of itself: its one field is JSON, not text.
+/// The struct name of serde_json's `RawValue`. Its one field holds JSON, not a string.
 const RAW: &str = "$serde_json::private::RawValue";
 
 /// Who will read the JSON, which decides how some values are written.
@@ -81,16 +96,15 @@ const RAW: &str = "$serde_json::private::RawValue";
 pub enum Form {
     /// The same type again, perhaps in another build.
     Stored,
-    /// Somebody else, in any language: integers that JavaScript would round are text, bytes are base64. Both are
-    /// read, too.
+    /// A caller in any language. Integers that JavaScript would round are strings, and bytes are base64. The reader
+    /// accepts both forms.
     Sent,
 }
 
-/// A value as JSON.
+/// Serializes a value as JSON.
 ///
 /// # Errors
-/// What has no form: a map whose keys are lists or objects, more than [`LEVELS`] levels, or what the type's own
-/// `Serialize` says.
+/// A map whose keys are lists or objects, more than [`LEVELS`] levels, or an error of the type's own `Serialize`.
 pub fn write<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<String, Error> {
     write_up_to(value, form, usize::MAX)
 }
@@ -105,13 +119,13 @@ pub fn write_up_to<T: Serialize + ?Sized>(value: &T, form: Form, limit: usize) -
     writer.finish(result)
 }
 
-/// What a type has written.
+/// A value's JSON, with the shapes of its objects.
 struct Written {
     json: String,
     shapes: Shapes,
 }
 
-/// A value from JSON that somebody has sent.
+/// Deserializes JSON that a caller has sent.
 ///
 /// # Errors
 /// With the path of the field that is wrong.
@@ -119,15 +133,15 @@ pub fn parse<T: for<'de> Deserialize<'de>>(json: &str) -> Result<T, Error> {
     read_sent(json)
 }
 
-/// The members of a JSON object that somebody has sent, in order, as JSON.
+/// Splits a JSON object into its members, in order. The values stay JSON.
 ///
 /// # Errors
-/// It is no object, or no JSON.
+/// The input is not a JSON object.
 pub fn members(json: &str) -> Result<Vec<(String, &str)>, Error> {
     raw::members(json)
 }
 
-/// JSON that somebody has sent, as a value of any type: to write it in another encoding.
+/// Sent JSON that serializes as the value it holds, to transcode it without a type.
 pub struct Any<'a>(pub &'a str);
 
 impl Serialize for Any<'_> {
@@ -140,11 +154,11 @@ impl Serialize for Any<'_> {
 pub struct Loaded<T> {
     /// The value, as its type has read it.
     pub value: T,
-    /// What its type does not know of it. Give it to [`save`].
+    /// Its unknown fields. Pass them to [`save`].
     pub kept: Option<Kept>,
 }
 
-/// Reads a stored value, and keeps what its type does not know.
+/// Deserializes a stored value, and preserves the fields that its type does not know.
 ///
 /// # Errors
 /// With the path of the field that is wrong.
@@ -161,8 +175,8 @@ pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loa
     };
     let kept = match mended {
         None if !seen.unread => None,
-        None => keep::unread(json, &value, erased::read::<T>),
-        Some((json, names)) => Kept::with_lost(keep::unread(&json, &value, erased::read::<T>), names),
+        None => keep::unknown_fields(json, &value, erased::read::<T>),
+        Some((json, names)) => Kept::with_lost(keep::unknown_fields(&json, &value, erased::read::<T>), names),
     };
     Ok(Loaded { value, kept })
 }
@@ -186,16 +200,16 @@ fn text_of(json: &[u8]) -> Result<&str, Error> {
 pub struct Saved<'a> {
     /// The JSON text to store.
     pub json: String,
-    /// What its type does not know of it. Give it to the next [`save`], and no longer what this one got.
+    /// The unknown fields that `json` has. Pass these to the next [`save`], instead of the earlier ones.
     pub kept: Option<Kept>,
-    /// Names of what was kept and has no place in it any more.
+    /// The names of unknown fields that could not be preserved.
     pub dropped: BTreeSet<&'a str>,
 }
 
-/// A value as JSON that [`load`] makes the same value of, with what was kept.
+/// Serializes a value with its preserved unknown fields, and checks that [`load`] reads the same value back.
 ///
 /// # Errors
-/// It would not be read back, or not as it is: with the path of the field that is in the way.
+/// The value would not be read back unchanged. The error has the path of the field at fault.
 pub fn save<'a, T: Serialize + for<'de> Deserialize<'de>>(
     value: &T,
     kept: Option<&'a Kept>,
@@ -208,7 +222,7 @@ fn save_erased<'a>(value: &dyn Value, read: Read, kept: Option<&'a Kept>) -> Res
     let is_read_back = |json: &str| erased::digest_in(json, read) == Some(wanted);
     if let Some(kept) = kept {
         for marked in [false, true] {
-            let Back { json, kept, dropped } = kept.put_back(&value.written(marked)?);
+            let Merged { json, kept, dropped } = kept.merge_into(&value.written(marked)?);
             if is_read_back(&json) {
                 return Ok(Saved { json, kept, dropped });
             }
@@ -240,10 +254,10 @@ fn why_not_read_back(written: &str, read: Read) -> Error {
     differs.unwrap_or_else(|| Error::new(another))
 }
 
-/// A value for people, with what was kept: as [`save`] has it, but not read back.
+/// Serializes a value for display: as [`save`], but without the check by reading back.
 ///
 /// # Errors
-/// As [`write_up_to`]; what was kept does not count.
+/// As [`write_up_to`]. Unknown fields do not count toward the limit.
 pub fn show<T: Serialize>(value: &T, kept: Option<&Kept>, limit: usize) -> Result<String, Error> {
     show_erased(value, kept, limit)
 }
@@ -251,7 +265,7 @@ pub fn show<T: Serialize>(value: &T, kept: Option<&Kept>, limit: usize) -> Resul
 fn show_erased(value: &dyn Value, kept: Option<&Kept>, limit: usize) -> Result<String, Error> {
     let plain = value.json(limit)?;
     match kept {
-        Some(kept) => Ok(kept.put_back(&value.written(false)?).json),
+        Some(kept) => Ok(kept.merge_into(&value.written(false)?).json),
         None => Ok(plain),
     }
 }

@@ -1,17 +1,17 @@
-//! Names the unknown fields and variants in those parts of a stored value that its type writes elsewhere, or not at all.
+//! Finds the unknown fields and variants that cannot be preserved, so that the next save can report them as dropped.
 //!
-//! These are members that are read by an alias, keys that change, and the items of a set. `keep` cannot put anything back
-//! into them, so the next save reports these names as dropped.
+//! They lie in parts that the type writes elsewhere, or not at all: members that are read by an alias, keys that
+//! change, and the items of a set. `keep` cannot merge anything back into those.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::{
+    ensure_stack,
     raw::{Inside, Member, Node},
-    roomy,
     variants::{self, NONSENSE, Suspects, texts},
 };
 
-/// Names that are tried one by one where some of them are read after all.
+/// The most names that are probed one by one, if the type reads some of the candidates.
 const TRIED: usize = 32;
 /// An enum with `#[serde(other)]` reads this. A text that is read and never written does not.
 const NONSENSE_VARIANT: &str = "{\"millet.unknown\":null}";
@@ -19,7 +19,7 @@ const NONSENSE_VARIANT: &str = "{\"millet.unknown\":null}";
 /// Stored parts without a counterpart in what the type writes.
 #[derive(Default)]
 pub(crate) struct Unmatched<'a> {
-    /// By their starts. Some lie in others.
+    /// By offset. Some are nested in others.
     values: BTreeMap<usize, &'a Node<'a>>,
     /// Members of maps.
     entries: Vec<&'a Member<'a>>,
@@ -33,9 +33,10 @@ impl<'a> Unmatched<'a> {
 
     /// Adds the `stored` items that are not among the `known` ones.
     pub fn add_items(&mut self, stored: &'a [Node<'a>], known: &[Node<'_>]) {
-        let known: HashSet<_> = known.iter().map(|item| item.print).collect();
-        self.values
-            .extend(stored.iter().filter(|item| !known.contains(&item.print)).map(|item| (item.at, item)));
+        let known: HashSet<_> = known.iter().map(|item| item.fingerprint).collect();
+        self.values.extend(
+            stored.iter().filter(|item| !known.contains(&item.fingerprint)).map(|item| (item.at, item)),
+        );
     }
 
     /// The names of what the type does not know in these parts of `json`. It writes the value as `known`.
@@ -43,7 +44,7 @@ impl<'a> Unmatched<'a> {
         self,
         json: &'a str,
         known: &str,
-        passes: &dyn Fn(&[usize]) -> bool,
+        ignores: &dyn Fn(&[usize]) -> bool,
         reads_the_same: &dyn Fn(&str) -> bool,
     ) -> BTreeSet<String> {
         if self.values.is_empty() {
@@ -56,14 +57,14 @@ impl<'a> Unmatched<'a> {
                 members.extend(all.iter().map(|member| (member.value.at, &*member.name)));
             }
         });
-        let (unread, mut names) = passed(&mut members, passes);
+        let (unread, mut names) = ignored_members(&mut members, ignores);
         names.retain(|name| !written.contains(&*format!("\"{name}\"")));
         names.extend(members.iter().filter(|(at, _)| unread.contains(at)).map(|(_, name)| *name));
         let mut lost = BTreeSet::from_iter(names.into_iter().map(str::to_owned));
 
         let (mut values, mut keys) = (Suspects::new(), Suspects::new());
         self.visit(&unread, &mut |node| {
-            if matches!(node.inside, Inside::Nothing) {
+            if matches!(node.inside, Inside::Leaf) {
                 variants::suspect(node, &written, &mut values);
             }
         });
@@ -90,25 +91,25 @@ impl<'a> Unmatched<'a> {
     }
 }
 
-/// The places of those `members` that the type passes over, and the names that were not tried.
-pub(crate) fn passed<'a>(
+/// Poisons the `members` to see which the type ignores. Returns their offsets, and the names that were not probed.
+pub(crate) fn ignored_members<'a>(
     members: &mut [(usize, &'a str)],
-    passes: &dyn Fn(&[usize]) -> bool,
+    ignores: &dyn Fn(&[usize]) -> bool,
 ) -> (HashSet<usize>, Vec<&'a str>) {
     members.sort_unstable();
     let places: Vec<usize> = members.iter().map(|(at, _)| *at).collect();
-    if places.is_empty() || passes(&places) {
+    if places.is_empty() || ignores(&places) {
         return (places.into_iter().collect(), Vec::new());
     }
     let mut names = members.iter().map(|(_, name)| *name).collect::<BTreeSet<_>>().into_iter();
     let of = |name| Vec::from_iter(members.iter().filter(|(_, n)| *n == name).map(|(at, _)| *at));
-    let places = names.by_ref().take(TRIED).map(of).filter(|places| passes(places)).flatten().collect();
+    let places = names.by_ref().take(TRIED).map(of).filter(|places| ignores(places)).flatten().collect();
     (places, names.collect())
 }
 
 fn visit<'a>(node: &'a Node<'a>, skipped: &HashSet<usize>, see: &mut dyn FnMut(&'a Node<'a>)) {
     if !skipped.contains(&node.at) {
         see(node);
-        node.children().for_each(|child| roomy(0, || visit(child, skipped, see)));
+        node.children().for_each(|child| ensure_stack(0, || visit(child, skipped, see)));
     }
 }

@@ -1,4 +1,4 @@
-//! Gives JSON that somebody else has written the integers of [`Form::Sent`](crate::Form::Sent).
+//! Rewrites existing JSON so that its large integers are strings, as in [`Form::Sent`](crate::Form::Sent).
 
 use std::borrow::Cow;
 

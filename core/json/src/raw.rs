@@ -1,28 +1,29 @@
-//! JSON as it is written, without types: where its members stand, and what two texts differ in.
+//! An untyped JSON tree that borrows its text, with offsets and fingerprints, and the comparison of two trees.
 
 use std::{borrow::Cow, collections::HashMap};
 
-use crate::{Error, LEVELS, error, roomy, scan::Cursor, shape::hash};
+use crate::{Error, LEVELS, ensure_stack, error, scan::Cursor, shape::hash};
 
-/// A value in a text.
+/// A value in a JSON document.
 pub(crate) struct Node<'a> {
-    /// Where it begins.
+    /// Its byte offset.
     pub at: usize,
     pub text: &'a str,
-    /// The same for the same value: the order of members does not count.
-    pub print: u64,
+    /// A hash of the value. The order of an object's members does not count.
+    pub fingerprint: u64,
     pub inside: Inside<'a>,
 }
 
 pub(crate) enum Inside<'a> {
     Object(Vec<Member<'a>>),
     List(Vec<Node<'a>>),
-    Nothing,
+    /// A scalar, or a list without objects (see `is_plain`).
+    Leaf,
 }
 
 pub(crate) struct Member<'a> {
     pub name: Cow<'a, str>,
-    /// As it is written, up to its colon.
+    /// The name as it is written, with its colon.
     pub head: &'a str,
     pub value: Node<'a>,
 }
@@ -33,27 +34,27 @@ impl<'a> Node<'a> {
         let (members, items) = match &self.inside {
             Inside::Object(members) => (&members[..], &[][..]),
             Inside::List(items) => (&[][..], &items[..]),
-            Inside::Nothing => (&[][..], &[][..]),
+            Inside::Leaf => (&[][..], &[][..]),
         };
         members.iter().map(|member| &member.value).chain(items)
     }
 
-    /// The `print` of an object's member, unless it is null.
-    pub fn print_of(&self, name: &str) -> Option<u64> {
+    /// The `fingerprint` of an object's member, unless it is null.
+    pub fn fingerprint_of(&self, name: &str) -> Option<u64> {
         let Inside::Object(members) = &self.inside else { return None };
-        members.iter().find(|m| m.name == name && m.value.text != "null").map(|m| m.value.print)
+        members.iter().find(|m| m.name == name && m.value.text != "null").map(|m| m.value.fingerprint)
     }
 
     /// The members of an object, by name.
     pub fn by_name(&self) -> HashMap<&str, &Node<'a>> {
         match &self.inside {
             Inside::Object(members) => members.iter().map(|m| (&*m.name, &m.value)).collect(),
-            Inside::List(_) | Inside::Nothing => HashMap::new(),
+            Inside::List(_) | Inside::Leaf => HashMap::new(),
         }
     }
 }
 
-/// The tree of a text.
+/// Parses a document into a tree.
 pub(crate) fn parse(text: &str) -> Result<Node<'_>, Error> {
     let mut cursor = Cursor::new(text);
     let root = node(&mut cursor, LEVELS)?;
@@ -65,33 +66,35 @@ fn node<'a>(cursor: &mut Cursor<'a>, levels: usize) -> Result<Node<'a>, Error> {
     let opens = cursor.peek()?;
     let at = cursor.at;
     let inside = match opens {
-        b'{' | b'[' if levels == 0 => return Err(cursor.wrong("too many lists and objects in one another")),
+        b'{' | b'[' if levels == 0 => {
+            return Err(cursor.syntax_error("too many lists and objects in one another"));
+        }
         b'{' => Inside::Object(many(cursor, b'}', |cursor| {
             cursor.peek()?;
             let start = cursor.at;
             let name = cursor.key()?;
             let head = &cursor.text[start..cursor.at];
-            Ok(Member { name, head, value: roomy(levels, || node(cursor, levels - 1))? })
+            Ok(Member { name, head, value: ensure_stack(levels, || node(cursor, levels - 1))? })
         })?),
         b'[' if is_plain(*cursor)? => {
             cursor.skip()?;
-            Inside::Nothing
+            Inside::Leaf
         }
-        b'[' => Inside::List(many(cursor, b']', |cursor| roomy(levels, || node(cursor, levels - 1)))?),
+        b'[' => Inside::List(many(cursor, b']', |cursor| ensure_stack(levels, || node(cursor, levels - 1)))?),
         _ => {
             cursor.skip()?;
-            Inside::Nothing
+            Inside::Leaf
         }
     };
     let text = &cursor.text[at..cursor.at];
-    let print = match &inside {
-        Inside::Object(members) => {
-            hash(&members.iter().fold(0u64, |sum, m| sum.wrapping_add(hash(&(&*m.name, m.value.print)))))
-        }
-        Inside::List(items) => hash(&items.iter().map(|item| item.print).collect::<Vec<_>>()),
-        Inside::Nothing => hash(text),
+    let fingerprint = match &inside {
+        Inside::Object(members) => hash(
+            &members.iter().fold(0u64, |sum, m| sum.wrapping_add(hash(&(&*m.name, m.value.fingerprint)))),
+        ),
+        Inside::List(items) => hash(&items.iter().map(|item| item.fingerprint).collect::<Vec<_>>()),
+        Inside::Leaf => hash(text),
     };
-    Ok(Node { at, text, print, inside })
+    Ok(Node { at, text, fingerprint, inside })
 }
 
 /// Whether a list holds no object: a node for each of a million numbers would take 50 times their length.
@@ -150,7 +153,7 @@ pub(crate) fn others(mut cursor: Cursor<'_>, known: &[&str]) -> Vec<String> {
         }
         cursor.skip()
     });
-    // What could be read until then is told all the same.
+    // After a syntax error, the names found so far are still reported.
     drop(ended);
     others
 }
@@ -165,7 +168,7 @@ pub(crate) fn difference(written: &Node<'_>, read: &Node<'_>) -> Option<Error> {
             let (names, found) = (written.by_name(), read.by_name());
             let differs = members.iter().find_map(|member| match found.get(&*member.name) {
                 Some(other) => {
-                    roomy(0, || difference(&member.value, other)).map(|e| e.in_member(&member.name))
+                    ensure_stack(0, || difference(&member.value, other)).map(|e| e.in_member(&member.name))
                 }
                 None => {
                     Some(Error::new("is written, and not there when it is read back").in_member(&member.name))
@@ -179,7 +182,9 @@ pub(crate) fn difference(written: &Node<'_>, read: &Node<'_>) -> Option<Error> {
         }
         (Inside::List(items), Inside::List(others)) if items.len() == others.len() => {
             let mut pairs = items.iter().zip(others).enumerate();
-            pairs.find_map(|(at, (item, other))| roomy(0, || difference(item, other)).map(|e| e.in_item(at)))
+            pairs.find_map(|(at, (item, other))| {
+                ensure_stack(0, || difference(item, other)).map(|e| e.in_item(at))
+            })
         }
         _ => {
             let (written, read) = (short(written.text), short(read.text));
@@ -188,8 +193,8 @@ pub(crate) fn difference(written: &Node<'_>, read: &Node<'_>) -> Option<Error> {
     }
 }
 
-/// Whether a stored text without objects is read as what `known` is written for: numbers have several forms, a set
-/// lists its items in any order, and what is null takes its default.
+/// Whether two leaves stand for the same value. Numbers have several forms, a set lists its items in any order, and a
+/// stored null takes its default.
 pub(crate) fn same(stored: &str, known: &str) -> bool {
     let text = |json| Cursor::new(json).string().ok();
     let sorted = |list: &str| {

@@ -1,10 +1,13 @@
-//! From JSON to a value.
+//! The JSON deserializer.
 //!
-//! serde asks in two ways. Mostly it says what it wants, and gets that: a number also where JSON could only
-//! have a text, such as `"NaN"` or a map's key. But an enum with its tag inside, one without tags, and a
-//! flattened struct first take *anything* and find out later what it was to be. They get a key as text. Where that
-//! turns out wrong, a stored value is read once more with numbers for numbers ([`Guess`]): its real texts are marked.
-//! A sent value has no marks, so [`resolve`] decides for each text.
+//! JSON has only strings for some numbers, such as `"NaN"` or a map's integer key. Usually serde names the type that it
+//! wants, and the reader converts. But serde *buffers* an internally tagged enum, an untagged enum and a flattened
+//! struct through `deserialize_any`, before it knows the types. There the reader must guess ([`Guess`]):
+//!
+//! - The first read takes every string as a string.
+//! - If that fails for a stored value, a second read takes such strings as numbers. Where needed, the writer has
+//!   *marked* the real strings with an escape, which keeps them strings.
+//! - A sent value has no marks, so `resolve` decides for each string.
 
 mod numbers;
 mod seen;
@@ -25,11 +28,11 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant, beside_others, too_long},
     resolve::{Guess, SPOILED, bytes},
-    scan::{Cursor, Number, is_base64, number_in, odd_number},
+    scan::{Cursor, Number, is_base64, non_finite_in, number_in},
     skips, stack,
 };
 
-/// Reads one text.
+/// Deserializes one JSON document.
 pub(crate) struct Reader<'de> {
     pub(crate) cursor: Cursor<'de>,
     pub(crate) form: Form,
@@ -37,34 +40,34 @@ pub(crate) struct Reader<'de> {
     /// Types read the form that they have in MessagePack: an address as its numbers, say.
     pub(crate) compact: bool,
     level: usize,
-    /// How many of the lists and objects around are read as anything.
+    /// How many of the enclosing lists and objects are read with `deserialize_any`.
     untyped: usize,
     pub(crate) seen: Seen,
-    /// Where members stand that nobody may read, in order.
-    pub(crate) unwanted: &'de [usize],
+    /// The sorted offsets of poisoned values. A type that reads one fails; one that skips it does not (see `keep`).
+    pub(crate) poisoned: &'de [usize],
 }
 
 impl<'de> Reader<'de> {
     #[inline]
-    pub fn new(text: &'de str, form: Form, guess: Guess<'de>, unwanted: &'de [usize]) -> Self {
+    pub fn new(text: &'de str, form: Form, guess: Guess<'de>, poisoned: &'de [usize]) -> Self {
         let (cursor, seen) = (Cursor::new(text), Seen::default());
-        Self { cursor, form, guess, compact: false, level: 0, untyped: 0, seen, unwanted }
+        Self { cursor, form, guess, compact: false, level: 0, untyped: 0, seen, poisoned }
     }
 
-    /// Whether the next value is one that nobody may read.
+    /// Whether the next value is poisoned.
     #[inline]
-    pub fn is_unwanted(&mut self) -> Result<bool, Error> {
+    pub fn is_poisoned(&mut self) -> Result<bool, Error> {
         self.cursor.peek()?;
-        Ok(!self.unwanted.is_empty() && self.take_unwanted())
+        Ok(!self.poisoned.is_empty() && self.take_poisoned())
     }
 
     #[cold]
-    fn take_unwanted(&mut self) -> bool {
-        // What lay in a value that was passed over is behind.
-        while let [next, later @ ..] = self.unwanted
+    fn take_poisoned(&mut self) -> bool {
+        // Offsets inside a skipped value are behind the cursor.
+        while let [next, later @ ..] = self.poisoned
             && *next <= self.cursor.at
         {
-            self.unwanted = later;
+            self.poisoned = later;
             if *next == self.cursor.at {
                 return true;
             }
@@ -88,7 +91,7 @@ impl<'de> Reader<'de> {
         self.enter()?;
         let read = match stack::is_low_at(self.level) {
             false => read(self),
-            true => stack::on_new_stack(stack::MORE, || read(self)),
+            true => stack::on_new_stack(stack::NEW_STACK_BYTES, || read(self)),
         };
         self.level -= 1;
         read
@@ -119,7 +122,7 @@ impl<'de> Reader<'de> {
         }
     }
 
-    /// Something that is not what was asked for.
+    /// The error for a next value of the wrong type.
     #[cold]
     fn other(&mut self, expected: &dyn Expected) -> Error {
         let found = match self.cursor.peek() {
@@ -143,7 +146,7 @@ impl<'de> Reader<'de> {
         Error::invalid_type(found, expected)
     }
 
-    /// A text where anything is taken.
+    /// Reads a string for `deserialize_any`, as the current guess says.
     fn any_text<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         let text = self.cursor.string()?;
         if let Cow::Borrowed(text) = text {
@@ -156,11 +159,11 @@ impl<'de> Reader<'de> {
                 return lists.visit(text, visitor);
             }
             self.seen.base64 = self.seen.base64 || self.form == Form::Sent && is_base64(text);
-            let odd = odd_number(text);
+            let non_finite = non_finite_in(text);
             let number = if self.guess.has_chosen(text) { number_in(text) } else { self.long_number(text) };
-            self.seen.doubtful |= odd.is_some() || number.is_some();
-            match (self.guess.is_number(text), odd, number) {
-                (true, Some(odd), _) => return visitor.visit_f64(odd),
+            self.seen.doubtful |= non_finite.is_some() || number.is_some();
+            match (self.guess.is_number(text), non_finite, number) {
+                (true, Some(non_finite), _) => return visitor.visit_f64(non_finite),
                 (true, _, Some(Number::Natural(n))) => return visitor.visit_u64(n),
                 (true, _, Some(Number::Negative(n))) => return visitor.visit_i64(n),
                 (true, _, Some(other)) if let Some(n) = other.to_f64() => {
@@ -262,7 +265,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
                 };
             }
         }
-        // Whoever takes anything looks through it later, on a stack of which we see nothing.
+        // serde walks a buffered value later, and that recursion has no checks of the stack. So reserve for its whole
+        // depth.
         let levels = if self.untyped == 0 { self.cursor.levels() } else { 0 };
         self.untyped += 1;
         let new_stack = stack::needed_for(levels);
@@ -289,8 +293,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Some(odd) = self.odd()? {
-            return visitor.visit_f64(odd);
+        if let Some(non_finite) = self.non_finite()? {
+            return visitor.visit_f64(non_finite);
         }
         match self.number(&visitor)?.to_f64() {
             Some(n) => visitor.visit_f64(n),
@@ -299,8 +303,8 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Some(odd) = self.odd()? {
-            return visitor.visit_f64(odd);
+        if let Some(non_finite) = self.non_finite()? {
+            return visitor.visit_f64(non_finite);
         }
         match self.number(&visitor)?.to_f32() {
             Some(n) => visitor.visit_f32(n),
@@ -456,7 +460,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 }
 
-/// `Some` of what is null itself: see [`SOME`].
+/// Reads `Some` of a value that is written as null: see [`SOME`].
 impl<'de> Reader<'de> {
     /// The cursor stands on an opening bracket.
     fn wrapped(&self) -> bool {

@@ -1,12 +1,24 @@
-//! Finds out which texts of sent JSON stand for numbers, where serde buffers a value before it knows the type: in an
+//! Decides which strings of sent JSON stand for numbers, where serde buffers a value before it knows the type: in an
 //! enum with `tag` or `untagged`, and in a flattened struct.
 //!
-//! Such a type refuses `"9007199254740993"` for a `u64`, and the number for a `String`. Its error borrows the refused
-//! text, so the address identifies it. The JSON is read again with that text as a number, until the type accepts it.
-//! Texts in like places are converted together (`candidates`), so a long list does not take a read for each item.
+//! Callers send large integers as strings. A buffered `u64` refuses `"9007199254740993"`, and a buffered `String`
+//! refuses the number, so no single rule fits. This module searches by trial and error. The type's error borrows the
+//! refused string, so its address identifies it (`mismatch`). The JSON is then read again with that string as a number.
 //!
-//! A flattened `Option` hides its refusal, and becomes `None`. So a refused text that nothing has used is converted too.
-//! When the numbers are known, `bytes` decides about base64.
+//! ```text
+//! Gift { id: u64, note: String }, a variant of a tagged enum
+//! {"kind":"Gift","id":"9007199254740993","note":"42"}
+//!
+//! all as strings   refused: the string at `id`
+//! `id` as number   accepted; `note` stays a string
+//! ```
+//!
+//! Strings in similar places are converted together (`candidates`), so a long list does not take a read for each item.
+//! A flattened `Option` hides its refusal, and becomes `None`. So a refused string that nothing has used is converted
+//! too. When the numbers are known, `bytes` decides about base64.
+//!
+//! The sender chooses the input, so the number of reads is bounded (`budget`). Only a read that is no probe gives a
+//! value.
 
 pub(crate) mod bytes;
 mod candidates;
@@ -22,7 +34,7 @@ use crate::{
     mismatch::{self, Mismatch, Scalar},
 };
 
-/// A sender can cause reads of so many bytes in all, but no fewer and no more reads than the next two say.
+/// The bytes that one search may read in all. The number of reads stays between `MIN_READS` and `MAX_READS`.
 const READ_BYTES: usize = 2 << 20;
 const MIN_READS: usize = 8;
 const MAX_READS: usize = 128;
@@ -36,7 +48,7 @@ const MAX_CHANGES: usize = 5;
 /// What [`Guess::Spoiled`] puts in place of a text.
 pub(crate) const SPOILED: &[u8] = b"\xff";
 
-/// What a text is taken for that looks like a number, where a type takes anything.
+/// How `deserialize_any` reads a string that looks like a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Guess<'a> {
     Text,
@@ -53,7 +65,7 @@ pub(crate) enum Guess<'a> {
 /// Reads the texts, and keeps the value unless the read is a probe.
 type Attempt<'a> = &'a mut dyn FnMut(Guess<'_>) -> Result<(), Error>;
 
-/// What may have gone wrong in a first read.
+/// What a first read may have misread as strings.
 #[derive(Clone, Copy)]
 pub(crate) struct Doubts {
     pub numbers: bool,

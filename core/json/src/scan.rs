@@ -1,13 +1,13 @@
-//! The letters of JSON: white space, names, numbers, texts. Knows nothing of types.
+//! The JSON tokenizer: white space, literals, numbers and strings. It knows nothing of types.
 
 use std::borrow::Cow;
 
 use crate::{Error, error};
 
-/// Up to here, and down to its negative, every integer is an f64 of its own: what JSON may have as a number.
-pub(crate) const EXACT: u64 = (1 << 53) - 1;
+/// The largest integer that JavaScript holds safely: `Number.MAX_SAFE_INTEGER`.
+pub(crate) const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
-/// A place in a text.
+/// A position in a JSON document.
 #[derive(Clone, Copy)]
 pub(crate) struct Cursor<'de> {
     pub text: &'de str,
@@ -49,8 +49,8 @@ impl Number<'_> {
     /// An integer that many readers of JSON would round.
     pub fn is_long(self) -> bool {
         match self {
-            Self::Natural(n) => n > EXACT,
-            Self::Negative(n) => n.unsigned_abs() > EXACT,
+            Self::Natural(n) => n > MAX_SAFE_INTEGER,
+            Self::Negative(n) => n.unsigned_abs() > MAX_SAFE_INTEGER,
             Self::Large(_) => true,
             Self::Real(_) => false,
         }
@@ -60,10 +60,12 @@ impl Number<'_> {
     pub fn whole(self) -> Self {
         match (self, self.to_f64()) {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked")]
-            (Self::Real(_), Some(n)) if n.fract() == 0.0 && n.abs() <= EXACT as f64 => match n < 0.0 {
-                true => Self::Negative(n as i64),
-                false => Self::Natural(n as u64),
-            },
+            (Self::Real(_), Some(n)) if n.fract() == 0.0 && n.abs() <= MAX_SAFE_INTEGER as f64 => {
+                match n < 0.0 {
+                    true => Self::Negative(n as i64),
+                    false => Self::Natural(n as u64),
+                }
+            }
             _ => self,
         }
     }
@@ -102,7 +104,7 @@ impl<'de> Cursor<'de> {
     /// Stored JSON has no white space.
     #[cold]
     fn peek_behind_space(&mut self) -> Result<u8, Error> {
-        self.next().ok_or_else(|| self.wrong("the text ends too early"))
+        self.next().ok_or_else(|| self.syntax_error("the text ends too early"))
     }
 
     /// Passes over `byte` if it is the next one.
@@ -126,20 +128,20 @@ impl<'de> Cursor<'de> {
     fn need_behind_space(&mut self, byte: u8) -> Result<(), Error> {
         match self.take(byte)? {
             true => Ok(()),
-            false => Err(self.wrong(&format!("expected {:?}", char::from(byte)))),
+            false => Err(self.syntax_error(&format!("expected {:?}", char::from(byte)))),
         }
     }
 
     pub fn end(&mut self) -> Result<(), Error> {
         match self.next() {
             None => Ok(()),
-            Some(_) => Err(self.wrong("there is more behind the end")),
+            Some(_) => Err(self.syntax_error("there is more behind the end")),
         }
     }
 
-    /// That this is no JSON here.
+    /// A syntax error at the cursor, with line and column.
     #[cold]
-    pub fn wrong(&self, what: &str) -> Error {
+    pub fn syntax_error(&self, what: &str) -> Error {
         let before = &self.bytes()[..self.at.min(self.text.len())];
         let line = before.iter().filter(|b| **b == b'\n').count() + 1;
         let column = before.iter().rev().take_while(|b| **b != b'\n').count() + 1;
@@ -155,7 +157,7 @@ impl<'de> Cursor<'de> {
                 self.at += name.len();
                 Ok(())
             }
-            false => Err(self.wrong(&format!("expected {name}"))),
+            false => Err(self.syntax_error(&format!("expected {name}"))),
         }
     }
 
@@ -197,7 +199,7 @@ impl<'de> Cursor<'de> {
         self.at = end;
         if self.at == first || self.at > first + 1 && bytes[first] == b'0' {
             self.at = start;
-            return Err(self.wrong("a number begins with one digit that is not 0, or is 0"));
+            return Err(self.syntax_error("a number begins with one digit that is not 0, or is 0"));
         }
         if matches!(bytes.get(self.at), Some(b'.' | b'e' | b'E')) {
             return self.real(start);
@@ -220,7 +222,7 @@ impl<'de> Cursor<'de> {
             while bytes.get(cursor.at).is_some_and(u8::is_ascii_digit) {
                 cursor.at += 1;
             }
-            if cursor.at == first { Err(cursor.wrong("expected a digit")) } else { Ok(()) }
+            if cursor.at == first { Err(cursor.syntax_error("expected a digit")) } else { Ok(()) }
         };
         if bytes[self.at] == b'.' {
             self.at += 1;
@@ -266,8 +268,8 @@ impl<'de> Cursor<'de> {
                     return Ok(text);
                 }
                 Some(b'\\') => text.push(self.escape()?),
-                Some(_) => return Err(self.wrong("a control character in a text is written as \\u….")),
-                None => return Err(self.wrong("a text does not end")),
+                Some(_) => return Err(self.syntax_error("a control character in a text is written as \\u….")),
+                None => return Err(self.syntax_error("a text does not end")),
             }
             let plain = self.at;
             self.at += plain_len(&self.bytes()[plain..]);
@@ -288,34 +290,34 @@ impl<'de> Cursor<'de> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => {
-                let first = self.four()?;
+                let first = self.hex_escape()?;
                 let half = |n: u32| (0xd800..0xdc00).contains(&n);
                 let code = match half(first) && self.text[self.at..].starts_with("\\u") {
                     false => first,
                     true => {
                         self.at += 2;
-                        let second = self.four()?.wrapping_sub(0xdc00);
+                        let second = self.hex_escape()?.wrapping_sub(0xdc00);
                         if second < 0x400 { 0x10000 + ((first - 0xd800) << 10) + second } else { first }
                     }
                 };
-                char::from_u32(code).ok_or_else(|| self.wrong("half a character"))?
+                char::from_u32(code).ok_or_else(|| self.syntax_error("half a character"))?
             }
             _ => {
                 self.at -= 2;
-                return Err(self.wrong("an escape that JSON does not know"));
+                return Err(self.syntax_error("an escape that JSON does not know"));
             }
         })
     }
 
-    fn four(&mut self) -> Result<u32, Error> {
+    fn hex_escape(&mut self) -> Result<u32, Error> {
         let digits = self.text.get(self.at..self.at + 4).filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()));
         let code = digits.and_then(|d| u32::from_str_radix(d, 16).ok());
-        let code = code.ok_or_else(|| self.wrong("expected four hexadecimal digits"))?;
+        let code = code.ok_or_else(|| self.syntax_error("expected four hexadecimal digits"))?;
         self.at += 4;
         Ok(code)
     }
 
-    /// Passes over one value, whatever it is, without a stack.
+    /// Skips one value of any kind, without recursion.
     pub fn skip(&mut self) -> Result<(), Error> {
         let mut open: Vec<u8> = Vec::new();
         loop {
@@ -337,7 +339,7 @@ impl<'de> Cursor<'de> {
                 b'f' => self.name("false")?,
                 _ => drop(self.number()?),
             }
-            // A value has ended, and with it those that it was the last of.
+            // A value has ended. Close every container that ends with it.
             loop {
                 let Some(&closes) = open.last() else { return Ok(()) };
                 if self.take(closes)? {
@@ -357,13 +359,13 @@ impl<'de> Cursor<'de> {
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn key(&mut self) -> Result<Cow<'de, str>, Error> {
         if self.peek()? != b'"' {
-            return Err(self.wrong("expected a name in quotation marks"));
+            return Err(self.syntax_error("expected a name in quotation marks"));
         }
         let key = self.string()?;
         self.need(b':').map(|()| key)
     }
 
-    /// How many lists and objects lie in one another here.
+    /// The nesting depth of the list or object at the cursor.
     pub fn levels(&self) -> usize {
         let (mut level, mut most, mut quoted) = (0usize, 0, false);
         let mut bytes = self.bytes()[self.at..].iter();
@@ -388,8 +390,8 @@ impl<'de> Cursor<'de> {
     }
 }
 
-/// Where a text's next quotation mark, escape or control character stands. Eight bytes at a time: most of a
-/// state is text.
+/// The offset of the next quotation mark, backslash or control character. It tests eight bytes at a time (SWAR),
+/// because most of a state is strings.
 #[inline]
 fn plain_len(bytes: &[u8]) -> usize {
     let mut rest = bytes;
@@ -436,7 +438,7 @@ pub(crate) fn short_word(bytes: &[u8]) -> u64 {
     if len == 0 { 0 } else { byte(0) | byte(len / 2) | byte(len - 1) }
 }
 
-/// The number that is all of a text.
+/// Parses a string that consists of one JSON number.
 pub(crate) fn number_in(text: &str) -> Option<Number<'_>> {
     let mut cursor = Cursor::new(text);
     let starts = text.starts_with(|c: char| c == '-' || c.is_ascii_digit());
@@ -444,8 +446,8 @@ pub(crate) fn number_in(text: &str) -> Option<Number<'_>> {
     number.filter(|_| cursor.at == text.len())
 }
 
-/// The three numbers that JSON has no form for.
-pub(crate) fn odd_number(text: &str) -> Option<f64> {
+/// Parses the strings that stand for NaN and the infinities.
+pub(crate) fn non_finite_in(text: &str) -> Option<f64> {
     match text {
         "NaN" => Some(f64::NAN),
         "Infinity" => Some(f64::INFINITY),

@@ -1,8 +1,10 @@
-//! Which objects a type has written, beside their text: what tells one variant of an enum from another.
+//! Records the structure of each object while it is written: its field names, its enum tags, and what contains it.
+//!
+//! The JSON alone does not tell a struct from a map, or a tag from a field. `keep` needs that to identify an object.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-/// Of every list and object of a text, in order.
+/// The shapes of all lists and objects of a document, by offset.
 #[derive(Default)]
 pub(crate) struct Shapes {
     all: Vec<Shape>,
@@ -11,15 +13,15 @@ pub(crate) struct Shapes {
 }
 
 struct Shape {
-    /// Where it begins.
+    /// Its byte offset.
     at: usize,
-    /// The names of its fields, and its tags with their values.
-    mark: u64,
-    /// Of a field whose value comes next.
+    /// A hash of its field names, and of its tags' values.
+    signature: u64,
+    /// The hashed name of the field whose value comes next.
     key: Option<u64>,
-    /// Its keys are data.
+    /// Its keys are data, not field names.
     is_map: bool,
-    /// It is what an `Option` has.
+    /// It is the content of an `Option`.
     is_some: bool,
     /// It is a value of a map.
     is_entry: bool,
@@ -36,7 +38,7 @@ pub(crate) fn hash(of: &(impl Hash + ?Sized)) -> u64 {
 
 impl Shape {
     fn add(&mut self, text: &[u8]) {
-        self.mark = hash(&(self.mark, text));
+        self.signature = hash(&(self.signature, text));
     }
 }
 
@@ -46,7 +48,7 @@ impl Shapes {
         self.open.push(self.all.len());
         self.all.push(Shape {
             at,
-            mark: 0,
+            signature: 0,
             key: None,
             is_map: false,
             is_some: false,
@@ -60,14 +62,14 @@ impl Shapes {
         self.open.pop();
     }
 
-    /// What has been written at `start` is what an `Option` has.
+    /// Notes that the value at `start` is the content of an `Option`.
     pub fn some(&mut self, start: usize) {
         if let Ok(found) = self.all.binary_search_by_key(&start, |s| s.at) {
             self.all[found].is_some = true;
         }
     }
 
-    /// What begins at `start` or later moves by `bytes`.
+    /// Shifts the offsets from `start` on by `bytes`.
     pub fn moved(&mut self, start: usize, bytes: usize) {
         self.all.iter_mut().rev().take_while(|s| s.at >= start).for_each(|s| s.at += bytes);
     }
@@ -77,8 +79,7 @@ impl Shapes {
         self.change(|shape| shape.add(name.as_bytes()));
     }
 
-    /// A key of the map that is open: a field as well, of a struct with flattened ones, if it is a plain `str`.
-    /// `of` is the name of its type.
+    /// Notes a key of the open map. `of` is its type's name. A plain `str` is a field of a struct with flattened ones.
     pub fn key(&mut self, of: &str, name: &str) {
         let is_field = of == "str";
         self.change(|shape| {
@@ -87,15 +88,15 @@ impl Shapes {
         });
     }
 
-    /// What the field or the key has. `of` is the name of its type.
+    /// Notes the value of the last field or key. `of` is its type's name.
     pub fn value(&mut self, of: &str, value: &[u8]) {
         // serde writes an enum's tag as a `str`, which no field of a struct can be.
         let is_tag = matches!(of, "str" | "&str")
             || of.ends_with("::AdjacentlyTaggedEnumVariant")
-            // What serde itself holds back for a while: any text may be a tag there.
+            // In a value that serde has buffered, any string may be a tag.
             || of.ends_with("::ser::content::Content") && value.starts_with(b"\"");
         self.change(|shape| {
-            // One that may be nothing is often not written then.
+            // An `Option` is often left out when it is `None`, so its name does not count.
             if let Some(key) = shape.key.take()
                 && !of.starts_with("core::option::Option<")
             {
@@ -120,9 +121,9 @@ impl Shapes {
         self.all.binary_search_by_key(&at, |s| s.at).ok().map(|found| &self.all[found])
     }
 
-    /// The same for two objects of one struct, or of one variant.
-    pub fn mark(&self, at: usize) -> Option<u64> {
-        self.find(at).map(|s| s.mark)
+    /// A hash that is the same for two objects of one struct, or of one variant.
+    pub fn signature(&self, at: usize) -> Option<u64> {
+        self.find(at).map(|s| s.signature)
     }
 
     /// Which member of the object is the first that is no tag. A map has no fields.
@@ -135,7 +136,7 @@ impl Shapes {
         self.find(at).is_some_and(|s| s.is_entry && !s.is_map)
     }
 
-    /// Whether an `Option` has the object.
+    /// Whether the object is the content of an `Option`.
     pub fn is_some(&self, at: usize) -> bool {
         self.find(at).is_some_and(|s| s.is_some)
     }

@@ -1,11 +1,11 @@
-//! What the readers on this thread have skipped of the current message. `named::skipped` is its public side.
+//! Collects, in thread-locals, the unknown fields that a read skips. `named::skipped` is its public side.
 
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
 };
 
-/// So many names of one message are noted, and so many characters of each: the sender chooses them.
+/// Limits on the names noted for one message, and on their length: the sender chooses them.
 const NOTED_NAMES: usize = 8;
 const NOTED_CHARS: usize = 64;
 

@@ -9,35 +9,35 @@ use serde::{Serialize, Serializer};
 
 use crate::Error;
 
-/// The stack that is left is measured every so many levels.
-pub(crate) const LOOK_EVERY: usize = 8;
-/// What so many levels take at most, in a build without optimisation.
+/// The remaining stack is checked once in this many levels.
+pub(crate) const CHECK_EVERY: usize = 8;
+/// The most stack that the levels between two checks take, in a build without optimisation.
 const RED_ZONE: usize = 256 * 1024;
 /// The size of a new stack, beyond what its levels are known to need.
-pub(crate) const MORE: usize = 2 * 1024 * 1024;
+pub(crate) const NEW_STACK_BYTES: usize = 2 * 1024 * 1024;
 /// What one level takes at most.
-const LEVEL: usize = RED_ZONE / LOOK_EVERY;
+const LEVEL: usize = RED_ZONE / CHECK_EVERY;
 
 /// Whether what lies at this level needs a new stack.
 #[inline]
 pub(crate) fn is_low_at(level: usize) -> bool {
-    level.is_multiple_of(LOOK_EVERY) && has_less_than(RED_ZONE)
+    level.is_multiple_of(CHECK_EVERY) && has_less_than(RED_ZONE)
 }
 
 /// The size of the new stack that so many levels need, if they do not fit into this one.
 #[inline]
 pub(crate) fn needed_for(levels: usize) -> Option<usize> {
-    (levels > LOOK_EVERY && has_less_than(levels * LEVEL)).then(|| levels * LEVEL + MORE)
+    (levels > CHECK_EVERY && has_less_than(levels * LEVEL)).then(|| levels * LEVEL + NEW_STACK_BYTES)
 }
 
 fn has_less_than(bytes: usize) -> bool {
     stacker::remaining_stack().is_none_or(|left| left < bytes)
 }
 
-/// Runs what goes one level deeper.
+/// Runs one step of a recursion, on a new stack if this one is low. Level 0 always checks.
 #[inline]
-pub(crate) fn roomy<T>(level: usize, deeper: impl FnOnce() -> T) -> T {
-    if is_low_at(level) { on_new_stack(MORE, deeper) } else { deeper() }
+pub(crate) fn ensure_stack<T>(level: usize, deeper: impl FnOnce() -> T) -> T {
+    if is_low_at(level) { on_new_stack(NEW_STACK_BYTES, deeper) } else { deeper() }
 }
 
 /// Runs `work` on a new stack of so many `bytes`.
@@ -74,7 +74,7 @@ impl<F: FnOnce() -> T, T> Run for Job<F, T> {
     }
 }
 
-/// A value for the serializer `To`. As a trait object it adds one function to each type, where [`roomy`] adds six.
+/// A value for the serializer `To`. As a trait object it adds one function to each type, where [`ensure_stack`] adds six.
 pub(crate) trait Part<To> {
     fn write(&self, to: &mut To) -> Result<(), Error>;
 }
@@ -91,5 +91,5 @@ where
 /// Writes a value on a new stack.
 #[cold]
 pub(crate) fn write_on_new_stack<To>(value: &dyn Part<To>, to: &mut To) -> Result<(), Error> {
-    on_new_stack(MORE, || value.write(to))
+    on_new_stack(NEW_STACK_BYTES, || value.write(to))
 }

@@ -1,11 +1,11 @@
-//! Arguments that a caller wrote as JSON, on their way to a grain whose types only its own node knows.
+//! Carries arguments that a caller wrote as JSON to a grain, whose types only its own node knows.
 //!
-//! They travel as MessagePack with named fields, as those of nodes do. One field more, `MARK`, says where they
-//! come from; builds that do not know it pass over it. Who reads them then takes a number from a text, and
-//! misses what is missing.
+//! They travel as MessagePack with named fields, like the arguments of calls between nodes. One extra field, `MARK`,
+//! says that they were JSON; builds that do not know it skip it. The receiver then accepts numbers in strings, and
+//! refuses a missing argument.
 //!
-//! MessagePack has no integer beyond 64 bits, so one travels as text. `MARK` then holds that argument's JSON, in which
-//! it is still a number.
+//! MessagePack has no integer beyond 64 bits, so one travels as a string. `MARK` then holds that argument's JSON, in
+//! which it is still a number.
 
 use std::{cell::Cell, collections::BTreeMap};
 
@@ -99,9 +99,9 @@ pub fn is_packed(arguments: &[u8]) -> bool {
     mark.is_some_and(|rest| rest.starts_with(MARK.as_bytes()))
 }
 
-/// What [`pack`] made, as a struct whose fields are the arguments. One that is missing or null is refused, unless
-/// its type may be nothing: also where the struct has an `Option` for each, as those of generated code have for
-/// callers who know fewer fields.
+/// Deserializes the output of [`pack`] as a struct whose fields are the arguments. A missing or null argument is
+/// refused unless its own type accepts null. That also holds if the struct wraps each field in an `Option`, as
+/// generated code does for callers that know fewer fields.
 ///
 /// # Errors
 /// With the path of the field, in the words of JSON.
@@ -173,7 +173,7 @@ fn unpack_erased(
     guessing(false).or_else(|first| guessing(true).map_err(|_| first))
 }
 
-/// What a type reads null as, if it takes it.
+/// The value that a type reads from null, if it accepts null.
 pub fn null<'de, T: Deserialize<'de>>() -> Option<T> {
     let Ok(value) = T::deserialize(Absent) else { return None };
     Some(value)
@@ -264,7 +264,7 @@ impl<'de> Deserializer<'de> for Argument<'de> {
     }
 }
 
-/// Null for whoever takes it, and an error for all others.
+/// Deserializes as null for a type that accepts it, and fails for all others.
 struct Absent;
 
 impl<'de> Deserializer<'de> for Absent {

@@ -1,7 +1,8 @@
-//! A stored field that is there under both its name and its alias.
+//! Repairs a stored object that has a field under both its name and its alias.
 //!
-//! A build that knows only one of the names reads the field as its default. It writes that, and then the member that it
-//! has kept. So the later member is the older value, and counts. The earlier one stays, under a name that nobody reads.
+//! A build that knows only one of the names reads the field as its default. It writes that, and then the unknown member
+//! that it has preserved. So the later member is the older value, and wins. The earlier one is renamed to
+//! `millet.conflict.N.NAME`, which no field reads.
 
 use std::collections::BTreeSet;
 

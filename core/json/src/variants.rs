@@ -9,8 +9,8 @@ use std::{
 };
 
 use crate::{
+    ensure_stack,
     raw::{Inside, Node},
-    roomy,
     scan::Cursor,
 };
 
@@ -18,7 +18,7 @@ use crate::{
 const TRIED: usize = 32;
 pub(crate) const NONSENSE: &str = "\"millet.unknown\"";
 
-/// Where a text stands: the start of its node, and its own bytes.
+/// The occurrences of a string: the offset of its node, and its own byte range.
 type Places = Vec<(usize, Range<usize>)>;
 pub(crate) type Suspects<'a> = BTreeMap<&'a str, Places>;
 
@@ -79,17 +79,20 @@ pub(crate) fn confirmed(
 
 fn compare<'a>(stored: &Node<'a>, known: &Node<'_>, suspects: &mut Suspects<'a>) {
     match (&stored.inside, &known.inside) {
-        _ if stored.print == known.print => {}
+        _ if stored.fingerprint == known.fingerprint => {}
         (Inside::Object(members), Inside::Object(_)) => {
             let known = known.by_name();
             for (stored, known) in members.iter().filter_map(|m| Some((&m.value, known.get(&*m.name)?))) {
-                roomy(0, || compare(stored, known, suspects));
+                ensure_stack(0, || compare(stored, known, suspects));
             }
         }
         (Inside::List(items), Inside::List(known)) => {
-            items.iter().zip(known).for_each(|(item, known)| roomy(0, || compare(item, known, suspects)));
+            items
+                .iter()
+                .zip(known)
+                .for_each(|(item, known)| ensure_stack(0, || compare(item, known, suspects)));
         }
-        (Inside::Nothing, Inside::Nothing) => suspect(stored, &all_texts(known.text), suspects),
+        (Inside::Leaf, Inside::Leaf) => suspect(stored, &all_texts(known.text), suspects),
         _ => {}
     }
 }

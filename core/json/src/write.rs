@@ -1,4 +1,4 @@
-//! From a value to JSON. What JSON has no form for gets one that [`crate::read`] knows.
+//! The JSON serializer. Values that JSON has no form for get one that [`crate::read`] knows.
 
 use std::{any::type_name, ops::Range};
 
@@ -12,7 +12,7 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     collect::collect_in_loops,
     key::{KeyWriter, is_doubtful},
-    scan::{EXACT, is_plain, odd_number},
+    scan::{MAX_SAFE_INTEGER, is_plain, non_finite_in},
     shape::Shapes,
     stack::{self, Part},
 };
@@ -21,12 +21,12 @@ use crate::{
 pub(crate) struct Writer {
     out: Vec<u8>,
     pub form: Form,
-    /// So that a text is never taken for a number, nor a number for another, even by whoever reads anything:
-    /// see [`crate::resolve::Guess`].
+    /// Escapes the first character of each string that looks like a number, and writes an f32 with the digits of an
+    /// f64. Then even `deserialize_any` reads both back exactly: see [`crate::resolve::Guess`].
     pub marked: bool,
     /// No more bytes than this.
     limit: usize,
-    /// What it wrote, where this is asked for.
+    /// Records the shapes of the written objects, if it is set.
     pub shapes: Option<Shapes>,
     level: usize,
 }
@@ -76,7 +76,7 @@ impl Writer {
     #[inline(never)]
     fn escaped(&mut self, text: &str, is_doubtful: fn(&str) -> bool) -> Result<(), Error> {
         match text.as_bytes() {
-            // The same text, written in a way that no number is.
+            // The same string, but with an escape, which the reader never takes for a number.
             [first, ..] if self.marked && is_doubtful(text) => {
                 self.put(&format!("\"\\u{first:04x}"))?;
                 let start = self.out.len();
@@ -90,7 +90,8 @@ impl Writer {
 
     /// An integer, as text where readers of JSON would round it.
     fn integer<N: Serialize + Copy + TryInto<i64>>(&mut self, n: N) -> Result<(), Error> {
-        let exact = self.form == Form::Stored || n.try_into().is_ok_and(|n| n.unsigned_abs() <= EXACT);
+        let exact =
+            self.form == Form::Stored || n.try_into().is_ok_and(|n| n.unsigned_abs() <= MAX_SAFE_INTEGER);
         match exact {
             true => self.scalar(&n),
             false => {
@@ -234,7 +235,7 @@ impl<'w> Serializer for &'w mut Writer {
     }
     #[inline]
     fn serialize_str(self, v: &str) -> Result<(), Error> {
-        self.text(v, |v| odd_number(v).is_some())
+        self.text(v, |v| non_finite_in(v).is_some())
     }
     fn serialize_bytes(self, v: &[u8]) -> Result<(), Error> {
         match self.form {
@@ -480,7 +481,7 @@ impl SerializeMap for Inside<'_> {
     }
 }
 
-/// Whether a reader whose numbers are all f64 makes this f32 of its shortest text. Of the largest it makes infinity.
+/// Whether a reader that has only f64 gets this f32 back from its shortest text. `f32::MAX` would become infinity.
 fn is_read_as(v: f32, text: &[u8]) -> bool {
     let read = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok());
     #[expect(clippy::cast_possible_truncation, reason = "that is what readers do")]

@@ -2,7 +2,7 @@
 //! "Formats".
 
 use super::LEVELS;
-use crate::stack::LOOK_EVERY;
+use crate::stack::CHECK_EVERY;
 
 /// In a longer message, the bytes that look like a list or map are nearly always too many.
 const COUNTED_BYTES: usize = 96;
@@ -10,8 +10,8 @@ const COUNTED_BYTES: usize = 96;
 /// As [`of`], but it may return more levels as long as they need no new stack. That is faster for a short message.
 pub(super) fn at_most(bytes: &[u8]) -> Option<usize> {
     let may_open = |byte: &u8| u8::from(matches!(byte, 0x80..=0x9f | 0xdc..=0xdf));
-    if bytes.len() <= COUNTED_BYTES && usize::from(bytes.iter().map(may_open).sum::<u8>()) <= LOOK_EVERY {
-        return Some(LOOK_EVERY);
+    if bytes.len() <= COUNTED_BYTES && usize::from(bytes.iter().map(may_open).sum::<u8>()) <= CHECK_EVERY {
+        return Some(CHECK_EVERY);
     }
     of(bytes)
 }

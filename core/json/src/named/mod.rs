@@ -1,11 +1,21 @@
 //! MessagePack with named fields, the encoding of Rust-first arguments and results.
 //!
-//! The bytes are those of rmp-serde, with two guards that it lacks. Its recursion has no limit for enums, and its limit for
-//! lists is more than a stack holds: here the depth is measured first. And it writes `Some(None)` as `None`: such a value
-//! is read back before it is sent.
+//! The bytes are those of rmp-serde, and named fields let two builds with different structs call each other. This codec
+//! adds what rmp-serde lacks:
+//!
+//! - **A safe depth limit.** rmp-serde's recursion has no limit for enums, and its limit for lists is more than a stack
+//!   holds. [`reading`] measures the depth first, without recursion (`depth`), and grows the stack if needed.
+//! - **A check for `Some(None)`**, which is written like `None`. The writer flags such a value, and the caller reads it
+//!   back before sending it ([`unchanged`]).
+//! - **Paths in errors**, and the names of the fields that a type skips ([`skipped`]).
+//!
+//! ```text
+//! Order { id: 7, note: None }         82 a2 "id" 07 a4 "note" c0
+//! Order { id: 7, note: Some(None) }   the same bytes, so `is_ambiguous` is set
+//! ```
 //!
 //! A type is compiled once for each serializer and deserializer that it meets. So `writer` and `reader` each do all of
-//! their work in one pass, and the rare paths use them too.
+//! their work in one pass, and the rare paths use them too. `input` is the tokenizer.
 
 mod buffered;
 mod depth;
@@ -19,7 +29,7 @@ use serde::{Serialize, de::DeserializeSeed};
 use self::{reader::Reader, writer::Writer};
 use crate::{Error, digest::digest, stack};
 
-/// Lists, maps and variants that may lie in one another: rmp-serde's 1,024 lists or maps, each in a variant.
+/// The deepest nesting of lists, maps and variants: rmp-serde's 1,024 lists or maps, each in a variant.
 pub const LEVELS: usize = 2048;
 
 /// A value as MessagePack.
@@ -63,7 +73,7 @@ pub fn reading<T>(bytes: &[u8], read: impl FnOnce() -> T) -> Result<T, Error> {
 /// Checks that an ambiguous value was read back as it was written.
 ///
 /// # Errors
-/// It was not, and what to use instead.
+/// It was not. The message says what to use instead.
 pub fn unchanged<T: Serialize>(written: &T, read: Option<&T>) -> Result<(), Error> {
     let read = match read {
         Some(read) => Some(digest(read)?),

@@ -14,7 +14,7 @@ use serde::de::{
 use super::input::{EMPTY_LIST, Head, Input, NIL, ONE_MEMBER, Parts, visit_narrow, visit_scalar};
 use crate::{Error, skips};
 
-/// Lists and maps that may lie in one another, as in rmp-serde.
+/// The deepest nesting of lists and maps, as in rmp-serde.
 const LEVELS: u16 = 1023;
 
 /// Reads one value.
@@ -23,7 +23,7 @@ pub(super) struct Reader<'de> {
     /// What is read in place of `input`, which is empty then.
     parts: Option<Parts<'de>>,
     level: u16,
-    /// Skipped fields are noted. They are not, inside a value that a type takes as anything.
+    /// Whether skipped fields are noted. It is false inside a value that a type reads with `deserialize_any`.
     is_watched: bool,
     /// The name of the last field.
     field: &'de str,

@@ -1,4 +1,4 @@
-//! Numbers where a type asks for one, in every form that JSON has for them.
+//! Reads a number where the type asks for one, from every form that JSON has for it.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use serde::de::{Expected, Visitor};
 use super::{Reader, out_of_range, wide_in};
 use crate::{
     Error, Form,
-    scan::{Number, number_in, odd_number},
+    scan::{Number, non_finite_in, number_in},
 };
 
 impl<'de> Reader<'de> {
@@ -58,12 +58,12 @@ impl<'de> Reader<'de> {
         Ok(found)
     }
 
-    /// One of the floats that JSON has no number for.
-    pub(super) fn odd(&mut self) -> Result<Option<f64>, Error> {
+    /// Reads NaN or an infinity, if one is next.
+    pub(super) fn non_finite(&mut self) -> Result<Option<f64>, Error> {
         let start = self.cursor.at;
         let found = match self.cursor.peek()? {
-            b'"' => odd_number(&self.cursor.string()?),
-            // What is stored may be from a time when it was written so.
+            b'"' => non_finite_in(&self.cursor.string()?),
+            // serde_json writes these floats as null, and stored values may come from it.
             b'n' if self.form == Form::Stored => self.cursor.name("null").map(|()| Some(f64::NAN))?,
             _ => return Ok(None),
         };

@@ -1,15 +1,15 @@
-//! What a read has met besides its value. Its caller decides by that whether to read again.
+//! Flags that a read sets besides its value. The caller decides by them whether to read again.
 
 use crate::resolve::Doubts;
 
-/// What was met on the way.
+/// What one read has come across.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Seen {
-    /// A text that the other guess takes for a number.
+    /// A string that another [`Guess`](crate::resolve::Guess) would read as a number.
     pub doubtful: bool,
-    /// Something that a type did not read, or may not have read.
+    /// A value that the type has skipped, or may have skipped.
     pub unread: bool,
-    /// Something that a type has taken as any value.
+    /// A value that the type has read with `deserialize_any`.
     pub buffered: bool,
     /// An integer beyond 64 bits that was read as text.
     pub large: bool,

@@ -1,4 +1,4 @@
-//! Reads a whole text as a type, and again with another guess where the first may be wrong.
+//! Deserializes a whole document, and retries with another guess if the first may be wrong.
 
 use serde::Deserialize;
 
@@ -8,7 +8,7 @@ use crate::{
     resolve::{self, Guess},
 };
 
-/// A value from JSON that somebody has sent.
+/// Deserializes JSON that a caller has sent.
 pub(crate) fn read_sent<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, Error> {
     let mut value = None;
     read_guessing(std::iter::once(text), &mut 0, &mut |guess, seen| {
@@ -35,14 +35,14 @@ pub(crate) fn read_guessing<'a>(
     resolve::decide(&Vec::from_iter(texts), first, doubts, reads, &mut |guess| attempt(guess, &mut seen))
 }
 
-/// A value from stored JSON. Fails if a member at one of the places `unwanted` is read.
+/// Deserializes stored JSON. Fails if the type reads a value at one of the offsets in `poisoned`.
 pub(crate) fn read_stored<T: for<'de> Deserialize<'de>>(
     text: &str,
-    unwanted: &[usize],
+    poisoned: &[usize],
     seen: &mut Seen,
 ) -> Result<T, Error> {
-    match read_once(text, Form::Stored, Guess::Text, unwanted, seen) {
-        Err(first) if seen.doubtful => match read_once(text, Form::Stored, Guess::Number, unwanted, seen) {
+    match read_once(text, Form::Stored, Guess::Text, poisoned, seen) {
+        Err(first) if seen.doubtful => match read_once(text, Form::Stored, Guess::Number, poisoned, seen) {
             Ok(value) => Ok(value),
             Err(_) => Err(first),
         },
@@ -55,10 +55,10 @@ fn read_once<T: for<'de> Deserialize<'de>>(
     text: &str,
     form: Form,
     guess: Guess<'_>,
-    unwanted: &[usize],
+    poisoned: &[usize],
     seen: &mut Seen,
 ) -> Result<T, Error> {
-    let mut reader = Reader::new(text, form, guess, unwanted);
+    let mut reader = Reader::new(text, form, guess, poisoned);
     reader.seen.notes_variants = seen.notes_variants;
     let value = match T::deserialize(&mut reader) {
         Ok(_) if let Err(error) = reader.cursor.end() => Err(error),

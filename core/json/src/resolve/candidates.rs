@@ -6,10 +6,9 @@ use std::{
 };
 
 use crate::{
-    Error, LEVELS,
+    Error, LEVELS, ensure_stack,
     mismatch::Scalar,
-    roomy,
-    scan::{Cursor, Number, is_base64, number_in, odd_number},
+    scan::{Cursor, Number, is_base64, non_finite_in, number_in},
 };
 
 /// A group is converted when so many of its texts were refused. From the narrowest to the widest, its texts share:
@@ -104,8 +103,8 @@ impl<'a> Walk<'a> {
     /// Returns the value if it is a text that can be nothing else.
     fn value(&mut self, place: Place) -> Result<Option<&'a str>, Error> {
         match self.cursor.peek()? {
-            b'[' if place.depth < LEVELS => roomy(place.depth, || self.list(place))?,
-            b'{' if place.depth < LEVELS => roomy(place.depth, || self.object(place))?,
+            b'[' if place.depth < LEVELS => ensure_stack(place.depth, || self.list(place))?,
+            b'{' if place.depth < LEVELS => ensure_stack(place.depth, || self.object(place))?,
             b'"' => {
                 if let Cow::Borrowed(text) = self.cursor.string()? {
                     if is_base64(text) {
@@ -159,7 +158,7 @@ impl<'a> Walk<'a> {
             Some(Number::Natural(n)) => Some(Scalar::Natural(n)),
             Some(Number::Negative(n)) => Some(Scalar::Negative(n)),
             Some(other) => other.to_f64().map(float),
-            None => odd_number(text).map(float).or(text.parse().ok().filter(|_| is_key).map(Scalar::Bool)),
+            None => non_finite_in(text).map(float).or(text.parse().ok().filter(|_| is_key).map(Scalar::Bool)),
         };
         let Some(value) = value else { return false };
         // Long ids say nothing about a "42" or a "NaN" beside them.
