@@ -1,8 +1,16 @@
-//! Snapshots of JSON values, and small patches between them. docs/clients/patches.md has the format.
+//! Delta encoding of JSON values: snapshots, and small patches between them. docs/clients/patches.md has the format.
 //!
-//! A [`Value`] is kept as the bytes of its snapshot, so no tree is built, and a part that has not changed costs one
-//! comparison of bytes. `wire` reads and writes the parts, `from_json` and `to_json` convert, `diff` makes a patch,
-//! `align` pairs the items of two lists for it, and `apply` follows a patch. `members` serves objects that share members.
+//! A client that watches a value should receive only what has changed, and the server may diff after every turn. So a
+//! [`Value`] is kept as its snapshot: a canonical binary encoding, with sorted keys and the length of each container in
+//! front. No tree is built, and an unchanged part costs one comparison of bytes. A patch is an edit script that keeps,
+//! removes, inserts or edits the entries of a list or an object.
+//!
+//! Invariants:
+//!
+//! - Equal JSON values get equal snapshots.
+//! - `old.apply(old.diff(new))` is `new`, and a patch is never longer than the snapshot of `new`.
+//! - Snapshots and patches from outside are checked, and limited by [`MAX_BYTES`] and [`MAX_DEPTH`].
+//! - A patch does not name its base. The caller must apply it to the value that it was made from.
 //!
 //! ```
 //! # use millet_patch::Value;
@@ -13,6 +21,11 @@
 //! assert_eq!(Value::from_snapshot(old.snapshot())?.apply(&patch)?, new);
 //! # Ok::<(), millet_patch::Error>(())
 //! ```
+//!
+//! The three bytes mean: an edit of two steps; keep one member; give the next the value 2.
+//!
+//! `wire` has the encoding, and `from_json` and `to_json` convert. `diff` makes a patch, with `align` to pair list
+//! items as patience diff does, and `apply` follows one. `members` serves objects that share members.
 
 mod align;
 mod apply;

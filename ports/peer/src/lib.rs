@@ -1,5 +1,25 @@
-//! The transport between nodes (docs/architecture.md, listeners): a gRPC stream that keeps a link alive, and a
-//! connection for each lane of calls; each frame carries many envelopes.
+//! The transport of calls between nodes (docs/architecture.md, listeners).
+//!
+//! Calls are small and many, so they are pipelined and batched. A *link* to a peer has a few *lanes*: connections that
+//! carry length-prefixed frames, each with many calls or answers. A gRPC stream beside them keeps the link alive. Flow
+//! control is by credit: the receiver says how many more calls it takes, and each answer returns one credit.
+//!
+//! Invariants:
+//!
+//! - A link belongs to one session of ours and one of the peer's. A new session uses new connections (R12).
+//! - Calls and answers are written only while our session is valid, by a clock read just before (R12).
+//! - When a link ends, an unwritten call fails as not sent. A written one is `Unknown`, and is never resent here (R13).
+//! - The clocks of two machines are never compared. Pings bound the peer's clock, which converts its deadlines (R15).
+//! - Pending calls and queued bytes are limited for each peer. Further calls are `Overloaded`.
+//!
+//! Three grains call the same peer at once:
+//!
+//! ```text
+//! callers   queue calls 1, 2 and 3 on a lane
+//! writer    yields once, checks the session, and sends one frame [1, 2, 3]
+//! peer      delivers them to its runtime in that order
+//! peer      answers on the same lane as the turns end, for example [2], then [1, 3]
+//! ```
 //!
 //! - `lane`, `queue`, `under_way`, `bound`, `hello`: the rules; pure.
 //! - `writer`: a lane's sending side. `framed`: a call lane's wire format. `traffic`: counters.
@@ -7,8 +27,6 @@
 //! - `link`: the lanes that carry our calls to one peer session. `links`: the table of links.
 //! - `inbound`: the lanes that carry a peer's calls to our runtime.
 //! - `worker_wakeup`: keeps a long turn from blocking the sockets.
-//!
-//! A link belongs to one session of ours and one of the peer's: a new session uses new connections (R12).
 
 mod bound;
 mod framed;

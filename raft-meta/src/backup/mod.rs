@@ -1,5 +1,22 @@
-//! Backups, and recovery of a new cluster (R16) from a backup file or from the directory of a member that has lost its
-//! quorum for good. This module works offline. `service::backup` takes backups; `millet_proto::backup` is the format.
+//! Disaster recovery: starts a new cluster from a backup file, or from a member that has lost its quorum for good
+//! (R16).
+//!
+//! Either source may lack the old cluster's last entries. A cluster that simply continued its log would issue the same
+//! fencing tokens again, while old nodes may still hold them. So a recovery always makes a new cluster:
+//!
+//! - It has a new id, so the old cluster's nodes and members are refused.
+//! - Its generation is above the old one. Grants compare by generation first, so each new grant outranks all old ones.
+//! - All sessions and leases end, and nothing is granted for one TTL, until the old holders have frozen.
+//! - The identity file is written last, so a directory that is half made is refused.
+//!
+//! ```text
+//! backup        generation G, log index 900
+//! old cluster   had gone on, and granted (G, 950)
+//! new cluster   generation H > G; its grant (H, 905) fences (G, 950) in every store
+//! ```
+//!
+//! This module works offline. `service::backup` takes backups, and `millet_proto::backup` is the format. `source` reads
+//! and verifies the data, `recover` writes the new member, and `reader` serves a backup as a read-only store.
 
 mod reader;
 mod recover;

@@ -1,5 +1,25 @@
-//! The nodes' clients of the metadata members: batched operations, watches, and the session keeper's connections. They
-//! find the leader, retry idempotent requests, and report unknown outcomes as unknown.
+//! The nodes' clients of the metadata members.
+//!
+//! Leaders change and answers get lost, and a commit costs much more than one operation in it. So the clients find the
+//! leader by following hints (`channels`), retry, and pack the operations of many callers into one request (`batch`).
+//!
+//! Invariants:
+//!
+//! - Only idempotent requests are retried, and for a limited time.
+//! - A write that any attempt may have applied is never reported as certainly not done.
+//! - A watch never goes back in revision, also across reconnects (R8).
+//! - Keepalives have connections of their own, so no batch delays them (R5).
+//!
+//! A save during a change of leader:
+//!
+//! ```text
+//! attempt 1   the leader commits the save, and dies before it answers: it may have been applied
+//! attempt 2   a follower knows no leader yet: certainly not applied
+//! attempt 3   the new leader recognises the repeat by token and version, and answers with success
+//! ```
+//!
+//! [`MetaClient`] has leases and watches, [`StateClient`] grain state, [`KeeperClient`] sessions, and [`SteerClient`]
+//! administrators' commands.
 
 mod admin;
 mod batch;

@@ -1,5 +1,27 @@
-//! One metadata member: its data directory, its log, its two Raft groups, its work as leader. A member
-//! with an empty directory belongs to no cluster and serves `Bootstrap` only, until `init` is run once.
+//! One metadata member: its data directory, its log, its two Raft groups, and its work as leader.
+//!
+//! Raft assumes a fixed cluster to begin with, and members that never forget a vote or an acknowledged entry. Operators
+//! copy directories, restore old ones, change addresses and replace machines. This module keeps Raft's assumptions true
+//! through all that.
+//!
+//! Invariants:
+//!
+//! - An empty member belongs to no cluster. It serves only `Bootstrap`, until `init` is run or a cluster adopts it.
+//! - A start takes part only once the others have admitted it. A copied or outdated directory is refused (`admission`).
+//! - A change of members is logged first, and its steps are idempotent. So the next leader can finish it (R34).
+//! - A new kind of log entry is written only once every member's build can apply it (`feature_level`, R24).
+//! - After a disk failure the member stops for good: see [`Member::failed`].
+//!
+//! A member restarts at a new IP address:
+//!
+//! ```text
+//! storage    opens the log, the snapshots and the engine, and recovers both groups
+//! announce   greets the others with its identity, its address and the ends of its logs
+//! (others)   check that its earlier start has ended and that its logs lack nothing, and admit it
+//! raft       exchanges messages with them again, and the leaders bring it up to date
+//! ```
+//!
+//! `drive` runs the leader's work. `change_request`, `membership_change` and `steps` change the members.
 
 mod admission;
 mod announce;

@@ -1,5 +1,26 @@
-//! The only place that names openraft: its types, our log and machines behind its traits, its network
-//! over tonic, and [`Group`], the handle everything else uses.
+//! The adapter to openraft, and the only module that names it. Everything else uses the handle [`Group`].
+//!
+//! openraft has the consensus algorithm, and leaves storage and transport to its user. Its safety depends on what they
+//! promise. `log`, `machine` and `network` implement its traits over Millet's write-ahead log, state machines and gRPC.
+//!
+//! Invariants:
+//!
+//! - An append is acknowledged only after its sync, and a vote is durable before it is sent.
+//! - The log is purged only up to a snapshot file or a checkpoint (R19, S1).
+//! - A read confirms the leadership with a quorum (read index). It never relies on a leader's lease (R24).
+//! - Only the admitted start of each member's data directory may send or receive messages (`admitted`).
+//! - Every encoded form has a version byte. Indexes count from 1 here and from 0 in openraft (`codec`).
+//!
+//! The path of a proposal:
+//!
+//! ```text
+//! handle    `Group::propose` hands the command to openraft
+//! log       appends it, and reports when it is synced
+//! network   sends it to the followers, whose `inbound` appends it there
+//! machine   applies it once a majority has it; the reply returns to the proposer
+//! ```
+//!
+//! `compaction`, `snapshots`, `files` and `chunks` take, keep and send snapshots. `recovery` runs before Raft starts.
 
 mod admitted;
 mod chunks;

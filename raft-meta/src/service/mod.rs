@@ -1,5 +1,20 @@
-//! A member's gRPC services: `Meta` and `State` for nodes, `Raft`, `MemberSteps` and `Bootstrap` for members, `Members`
-//! and (through nodes) `Steer` for administrators. They check the receiver, forward to the leader, and convert types.
+//! A member's gRPC services. They check the receiver, forward to the leader, and convert between wire and domain types.
+//!
+//! | callers | services |
+//! |---|---|
+//! | nodes | `Meta`, `State` |
+//! | members | `Raft`, `MemberSteps`, `Bootstrap` |
+//! | administrators | `Members`, and `Steer` through nodes |
+//!
+//! A client may reach any member, and must know after a failure whether its request can have taken effect. So:
+//!
+//! - A request for another cluster is refused.
+//! - A request is forwarded at most once, so members that disagree about the leader cause no loop.
+//! - A failure is marked *not done* only if the request was certainly not applied. Without the mark it may have been.
+//! - Look-ups wait for a read index, so they are linearizable. Any member serves watches, from its applied state.
+//!
+//! For example, a follower gets a batch of acquires. It forwards the batch, and adds the leader's address to the
+//! answer. The client sends its next batch there directly.
 
 mod admin;
 mod backup;

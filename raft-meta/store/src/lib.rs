@@ -1,11 +1,28 @@
-//! The rules and the storage of a metadata member. The crate knows neither Raft nor a network, so tests and `cargo
-//! mutants` run without building either.
+//! The rules and the storage of a metadata member.
+//!
+//! A member is a replicated state machine: all members apply the same commands in the same order, and so have the same
+//! sessions and leases. But expiring a session needs a clock, and placing a shard needs a policy. The crate therefore
+//! separates deciding from applying:
+//!
+//! ```text
+//! leader    reads its clock, and proposes Tick { time: 4100 ms, renewed: [session 7] }
+//! log       makes the entry durable, on each member
+//! machine   renews session 7, and ends every session whose deadline the new time has passed
+//! ```
+//!
+//! Invariants:
+//!
+//! - `machine` sees the entry and nothing else. Time reaches it only through the log.
+//! - Safety conditions are checked in `machine`, so a stale decision of a leader does no harm (R8, R24).
+//! - `log` reports an entry as written only after its sync (G2).
+//!
+//! The crate knows neither Raft nor a network, so tests and `cargo mutants` run without building either.
 //!
 //! - `machine`: the `meta` group's machine (sessions, leases, shards, workers); pure. `meta_group` drives it for Raft.
+//! - `leader`: the leader's decisions on time, renewals and shards.
 //! - `log`: the Raft log on `core::world::Disk`.
 //! - `identity`: the identity and the lock of a data directory.
 //! - `history`: recent events for operators; not replicated.
-//! - `leader`: the leader's decisions on time, renewals and shards.
 //!
 //! Grain state is in `stores/built-in`, whose modules are re-exported here.
 

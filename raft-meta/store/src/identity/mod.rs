@@ -1,5 +1,10 @@
-//! The identity of a data directory: a small checksummed file, and a lock that keeps a second process out. Ids are
-//! stored here, never derived from host names or ordinals.
+//! The identity of a data directory: a small checksummed file, and a lock that keeps a second process out.
+//!
+//! Raft is safe only if a member id stays with the votes and the log that belong to it. So ids are stored here, beside
+//! that data, and never derived from host names or ordinals. A replacement machine with the same name and an empty disk
+//! is a new node, and a directory of another cluster is refused.
+//!
+//! `text` is the file's format. `starts` detects a directory that was copied or restored.
 
 mod starts;
 mod text;

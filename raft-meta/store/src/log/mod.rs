@@ -1,4 +1,26 @@
-//! The durable Raft log. All groups of a member share one log, so that one `fdatasync` commits for all of them.
+//! The Raft log on disk: a segmented write-ahead log with group commit.
+//!
+//! Raft needs a sync before it acknowledges an entry or a vote, and syncs are slow. So all groups of a member share one
+//! log and one writer thread. It writes all queued operations as one *batch*, and commits them with one `fdatasync`.
+//!
+//! After a crash, recovery must tell a torn tail, which was never acknowledged, from damage to acknowledged data. The
+//! disk may have kept any part of the last batch, so "nothing valid follows" is no test. Batch numbers decide (R20):
+//!
+//! ```text
+//! batch 7: ok ok | batch 8: BAD ok                  a torn tail: it is cut off
+//! batch 7: ok ok | batch 8: BAD ok | batch 9: ok    damage: batch 8 was synced, so the log refuses to open
+//! ```
+//!
+//! Invariants:
+//!
+//! - Batch n+1 is written only after the sync of batch n has returned.
+//! - A record's checksum covers its batch number and its segment's incarnation, so old bytes in a reused file never
+//!   pass.
+//! - [`Done`] reports success only for what is durable. Reads also see appends that are not durable yet.
+//! - After a failed write or sync, nothing more is written and every operation fails.
+//!
+//! `wal` is the callers' side, `queue` and `index` are shared with the `writer`, `record` and `segment` are the format,
+//! and `recover` reads it at a start.
 
 mod current;
 mod error;

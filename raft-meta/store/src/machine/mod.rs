@@ -1,10 +1,29 @@
-//! The `meta` group's state machine: sessions, cluster time, grain and shard leases, types, snowflake
-//! workers, and the watch events that tell of their changes. Pure and deterministic: `apply` sees the
-//! entry and nothing else.
+//! The `meta` group's state machine: sessions, cluster time, leases of grains and shards, types and snowflake workers.
 //!
-//! Input and output: `command`, `reply`. Rules: `apply`, `batch`, `decide`, `reshard`. Rows: `key`, `lease`, `session`, `shard`,
-//! `worker`, `members`, `pins`, `labels`. `recover`: a start without the old quorum. `recent`: the watchers' backlog.
-//! `snapshot`: the encoding. `levels`: feature levels. Raft drives the machine through [`crate::meta_group`].
+//! This is where ownership is decided. A lease is a row that names a session and a *grant*, and it holds as long as
+//! that session lives. So one renewal keeps all of a node's leases, and one expiry frees them without touching their
+//! rows. A grant is its type's generation and the index of the entry that made it, which makes it a fencing token.
+//!
+//! Invariants:
+//!
+//! - `apply` is deterministic: it sees the entry and nothing else.
+//! - A grain or a shard has at most one living holder, and gets at most one grant in an entry (R24).
+//! - A session gets nothing before its first renewal (R7). Its deadline never moves back, and its end is final (R6).
+//! - A release, a move or an ack names its grant, so a delayed copy cannot free a later one (R8).
+//!
+//! ```text
+//! entry 40   Acquire(g, session 7)   Granted, with index 40
+//! entry 41   Acquire(g, session 9)   Held by session 7
+//! entry 55   Tick                    session 7 expires; its row stays until a sweep
+//! entry 56   Acquire(g, session 9)   Granted, with index 56
+//! ```
+//!
+//! - Input and output: `command`, `reply`. Rules: `apply`, `batch`, `decide`, `reshard`.
+//! - Rows: `key`, `lease`, `session`, `shard`, `worker`, `members`, `pins`, `labels`.
+//! - `recent`: the watchers' backlog of events. `snapshot`: the encoding. `levels`: feature levels.
+//! - `recover`: a start without the old quorum.
+//!
+//! Raft drives the machine through [`crate::meta_group`].
 
 mod apply;
 mod batch;

@@ -1,10 +1,22 @@
-//! The key-value engines of the `state` group: sled and redb, chosen by a setting and tested by one suite. A member
-//! puts a write buffer in front of either.
+//! The key-value engines of the `state` group: sled and redb, chosen by a setting and tested by one suite.
+//!
+//! An [`Engine`] is an ordered map with a *mark*: the position of the last applied log entry. The Raft log makes writes
+//! durable, so an engine may lose recent ones. But whatever it starts with must be exactly the rows as of its mark. The
+//! two engines ensure that differently:
 //!
 //! - sled is a cache of snapshot file and log (R19). Unless it is unchanged since a clean close, it starts empty.
 //! - redb has checkpoints (S1–S3). It starts from the last one, after a crash too, unless it is damaged.
 //!
-//! Not here: what keys and values mean (`state`), and how a member recovers (`snapshot`).
+//! Invariants:
+//!
+//! - [`Engine::apply`] changes the rows and the mark together, or neither.
+//! - Content that cannot be trusted is discarded at the open, and never served.
+//! - Every error is a storage error, and stops the member.
+//!
+//! A member puts a write buffer in front of either engine ([`buffered`]). A grain that saves a hundred times while its
+//! row is in the buffer thus costs the engine one write.
+//!
+//! Not here: what keys and values mean (`state`), and how a member recovers (`raft-meta`).
 
 #![cfg_attr(not(feature = "engines"), allow(unused, reason = "the engines use it"))]
 

@@ -1,8 +1,26 @@
-//! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`]: sled (R19) or
-//! redb (S1–S3). The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
-//! this file drives them.
+//! The `state` group's machine: grain state with fencing tokens and versions, over an [`Engine`].
 //!
-//! It knows nothing of Raft, clocks or the network.
+//! A grain's former owner may be paused or cut off, and its write may arrive at any later time. So each state has a
+//! *floor*: the lowest token that may still use it. An activation first *opens* the state, which reads it and raises
+//! the floor in one step. The owner of a shard raises one floor for all its grains.
+//!
+//! ```text
+//! open   token 5              floor 5; returns version 3
+//! open   token 9              floor 9; returns version 3
+//! save   token 5, version 3   Fenced: the delayed write of the former owner
+//! save   token 9, version 3   stored as version 4
+//! save   token 9, version 3   a retry: the same answer, and no change
+//! ```
+//!
+//! Invariants:
+//!
+//! - Floors only rise, and an operation below a floor is refused (R2, R11).
+//! - A write is a compare-and-set on the version. Repeating the stored write succeeds, and changes nothing (R3).
+//! - A commit changes all its states, rows and inboxes, or none (G8).
+//! - The result does not depend on how a replica batches entries.
+//!
+//! The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`, and the layout in `rows` and `keys`.
+//! This file drives them. It knows nothing of Raft, clocks or the network.
 
 mod apply;
 mod checkpoints;
