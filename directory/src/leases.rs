@@ -3,7 +3,7 @@
 //! Acquires and releases travel separately, so the metadata store can apply them in either order. An acquire of a lease
 //! that the session already holds returns the same grant. Together, that could give a grain two owners:
 //!
-//! ```text
+//! ```plain
 //! node   queues Release(grant 5); an Acquire of the same grain is in flight
 //! store  applies the Acquire first: Granted(5)
 //! store  applies the Release, and grants 6 to another node

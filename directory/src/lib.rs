@@ -18,7 +18,7 @@
 //!
 //! Node A calls a leased grain that runs on node C:
 //!
-//! ```text
+//! ```plain
 //! A      has no cached route, so placement chooses B
 //! A → B  the call. B asks the metadata store for the lease: C holds it, with grant 7
 //! B → A  Moved { holder: C, grant: 7 }. A caches that route

@@ -4,7 +4,7 @@
 //! new one starts. So a move has two phases: the leader revokes, and the owner acknowledges when the shard's
 //! activations have ended.
 //!
-//! ```text
+//! ```plain
 //! the shard's row    stage     effect
 //! Assigned(grant 5)  Opening   Open: raise the shard's floor in the state store, which fences earlier owners
 //!                    Open      grains may be activated

@@ -14,7 +14,7 @@
 //!
 //! With 12 shards and equal weights:
 //!
-//! ```text
+//! ```plain
 //! A 4, B 4, C 4
 //! C dies    `place` gives C's shards to A and B: A 6, B 6
 //! D joins   `join` moves 4 shards to D, and none between A and B: A 4, B 4, D 4

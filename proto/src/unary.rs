@@ -105,13 +105,13 @@ where
 }
 
 /// A server's method.
-pub(crate) struct BoxMethod(
-    Box<dyn FnMut(Request<Incoming>) -> BoxFuture<Response<Outgoing>, Status> + Send + Sync>,
-);
+pub(crate) struct BoxMethod(Box<dyn FnMut(Request<Incoming>) -> Answer + Send + Sync>);
+
+type Answer = BoxFuture<Response<Outgoing>, Status>;
 
 impl UnaryService<Incoming> for BoxMethod {
     type Response = Outgoing;
-    type Future = BoxFuture<Response<Outgoing>, Status>;
+    type Future = Answer;
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
         (self.0)(request)

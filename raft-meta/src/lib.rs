@@ -14,7 +14,7 @@
 //!
 //! A node acquires a lease:
 //!
-//! ```text
+//! ```plain
 //! client    batches the request with others, and sends it to the presumed leader
 //! service   forwards it if another member leads; the leader proposes the batch as one entry
 //! raft      replicates the entry, and applies it once it is committed

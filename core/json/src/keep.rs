@@ -10,7 +10,7 @@
 //!
 //! The program may change the value before it saves, so a position does not identify an object:
 //!
-//! ```text
+//! ```plain
 //! stored   [{"id":1,"n":5,"glow":true},{"id":2,"n":1}]
 //! written  [{"id":2,"n":1},{"id":1,"n":4}]                 reordered and changed
 //! saved    [{"id":2,"n":1},{"id":1,"n":4,"glow":true}]     matched by the first field

@@ -14,7 +14,7 @@
 //!
 //! **Rolling upgrades.** An old build loads what a new one has saved. As in protobuf, unknown fields are preserved:
 //!
-//! ```text
+//! ```plain
 //! stored  {"gold":5,"pet":"cat"}   by a new build
 //! load    Player { gold: 5 }       by an old build; `pet` goes into `Kept`
 //! save    {"gold":6,"pet":"cat"}

@@ -5,7 +5,7 @@
 //! refuses the number, so no single rule fits. This module searches by trial and error. The type's error borrows the
 //! refused string, so its address identifies it (`mismatch`). The JSON is then read again with that string as a number.
 //!
-//! ```text
+//! ```plain
 //! Gift { id: u64, note: String }, a variant of a tagged enum
 //! {"kind":"Gift","id":"9007199254740993","note":"42"}
 //!

@@ -13,7 +13,7 @@
 //! - A shape has the names of fields and variants as they are stored, but not the names of Rust types.
 //! - What tracing cannot find out is reported as [`Severity::Unjudged`], never guessed.
 //!
-//! ```text
+//! ```plain
 //! old state   struct Clan { gold: u64 }
 //! new state   struct Clan { gold: u64, level: u32 }
 //!

@@ -9,7 +9,7 @@
 //! - A panic in a layer fails that one call or handshake. The connection's task survives it (E2).
 //! - The SDK's own calls, whose routes begin with `millet.`, bypass the layers.
 //!
-//! ```text
+//! ```plain
 //! call:     A.call, A's check, B.call, B's check, the grain
 //! answer:   B.answer, A.answer, the client
 //! ```

@@ -14,7 +14,7 @@
 //!
 //! Three grains call the same peer at once:
 //!
-//! ```text
+//! ```plain
 //! callers   queue calls 1, 2 and 3 on a lane
 //! writer    yields once, checks the session, and sends one frame [1, 2, 3]
 //! peer      delivers them to its runtime in that order

@@ -9,7 +9,7 @@
 //! - All sessions and leases end, and nothing is granted for one TTL, until the old holders have frozen.
 //! - The identity file is written last, so a directory that is half made is refused.
 //!
-//! ```text
+//! ```plain
 //! backup        generation G, log index 900
 //! old cluster   had gone on, and granted (G, 950)
 //! new cluster   generation H > G; its grant (H, 905) fences (G, 950) in every store

@@ -12,7 +12,7 @@
 //!
 //! A save during a change of leader:
 //!
-//! ```text
+//! ```plain
 //! attempt 1   the leader commits the save, and dies before it answers: it may have been applied
 //! attempt 2   a follower knows no leader yet: certainly not applied
 //! attempt 3   the new leader recognises the repeat by token and version, and answers with success

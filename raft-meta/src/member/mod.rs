@@ -14,7 +14,7 @@
 //!
 //! A member restarts at a new IP address:
 //!
-//! ```text
+//! ```plain
 //! storage    opens the log, the snapshots and the engine, and recovers both groups
 //! announce   greets the others with its identity, its address and the ends of its logs
 //! (others)   check that its earlier start has ended and that its logs lack nothing, and admit it

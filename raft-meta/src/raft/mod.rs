@@ -13,7 +13,7 @@
 //!
 //! The path of a proposal:
 //!
-//! ```text
+//! ```plain
 //! handle    `Group::propose` hands the command to openraft
 //! log       appends it, and reports when it is synced
 //! network   sends it to the followers, whose `inbound` appends it there

@@ -28,7 +28,10 @@ const BLOCKS: usize = 10;
 fn main() {
     let temp = tempfile::tempdir().unwrap();
     // Cargo adds the argument `--bench`.
-    let dir = std::env::args().nth(1).filter(|arg| arg != "--bench").map_or_else(|| temp.path().to_owned(), PathBuf::from);
+    let dir = std::env::args()
+        .nth(1)
+        .filter(|arg| arg != "--bench")
+        .map_or_else(|| temp.path().to_owned(), PathBuf::from);
     RealDisk.create_dir(&dir).unwrap();
     println!("entries of {ENTRY} bytes, {BLOCKS} blocks of {BLOCK} each, folder {}", dir.display());
     for batch in [1, 16, 256] {

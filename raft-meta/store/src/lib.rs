@@ -4,7 +4,7 @@
 //! sessions and leases. But expiring a session needs a clock, and placing a shard needs a policy. The crate therefore
 //! separates deciding from applying:
 //!
-//! ```text
+//! ```plain
 //! leader    reads its clock, and proposes Tick { time: 4100 ms, renewed: [session 7] }
 //! log       makes the entry durable, on each member
 //! machine   renews session 7, and ends every session whose deadline the new time has passed

@@ -16,7 +16,7 @@
 //!
 //! For example, a reader follows a log of two lines:
 //!
-//! ```text
+//! ```plain
 //! follow(from: 0)   ->   Page::more([a, b], from: 2)
 //! follow(from: 2)   ->   Page::wait(&news)             held until a turn adds c and calls news.announce()
 //! follow(from: 2)   ->   Page::more([c], from: 3)

@@ -7,7 +7,7 @@
 //! The Raft log is the write-ahead log, so a save needs no sync of the engine. The engine stores the index of the last
 //! applied entry together with its rows, and a restart applies the log from there:
 //!
-//! ```text
+//! ```plain
 //! log          entries 901 to 1000
 //! redb         has a checkpoint at entry 950: a restart applies 951 to 1000
 //! sled         is not trusted after a crash: a restart loads the snapshot at 900, and applies 901 to 1000

@@ -20,7 +20,7 @@
 //!
 //! The path of a save:
 //!
-//! ```text
+//! ```plain
 //! store       chooses the database, or the built-in store until that is sealed
 //! link        puts the commit into a queue
 //! groups      batches it with others, and encodes the batch as arrays

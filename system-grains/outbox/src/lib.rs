@@ -16,7 +16,7 @@
 //!
 //! For example, a grain calls `push_confirmed`, which adds a send to its own commit:
 //!
-//! ```text
+//! ```plain
 //! add(push)              hints the user's gateways, and stores the push
 //! fetch(handled: [])     returns the push with its id
 //! fetch(handled: [id])   removes it, and returns nothing

@@ -5,7 +5,7 @@
 //! state machine's list. A job (in `jobs`) runs off the turn, and its result is the next input. So no turn waits for a
 //! gateway or for the application's grains (E23).
 //!
-//! ```text
+//! ```plain
 //! login -> step: start Ask -> its answer -> step: store, start Remind -> ... -> step: start Admit
 //! ```
 //!

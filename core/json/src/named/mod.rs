@@ -9,7 +9,7 @@
 //!   back before sending it ([`unchanged`]).
 //! - **Paths in errors**, and the names of the fields that a type skips ([`skipped`]).
 //!
-//! ```text
+//! ```plain
 //! Order { id: 7, note: None }         82 a2 "id" 07 a4 "note" c0
 //! Order { id: 7, note: Some(None) }   the same bytes, so `is_ambiguous` is set
 //! ```

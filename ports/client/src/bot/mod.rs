@@ -12,7 +12,7 @@
 //!
 //! For example, a test that kills the bot's gateway between two messages sees these [`Heard`] values:
 //!
-//! ```text
+//! ```plain
 //! Online { resumed: false }, Event, Lost, Online { resumed: true }, Event
 //! ```
 //!

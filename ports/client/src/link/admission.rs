@@ -1,6 +1,6 @@
 //! A connection's stage, which is the gateway's half of C1: it opens at most once, and a close is final (E2).
 //!
-//! ```text
+//! ```plain
 //! Anonymous -> Waiting -> Open
 //! any of these -> Closing -> Ended, once none of its calls can start a turn
 //! ```

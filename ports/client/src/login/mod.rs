@@ -23,7 +23,7 @@
 //!
 //! For example, these are the main jobs of a first login on connection `a`, a takeover by `b`, and the session's end:
 //!
-//! ```text
+//! ```plain
 //! login(a)    Ask(a), store Here, Remind, Joined, Admit(a)
 //! login(b)    Ask(b), End(a), store b, Admit(b)
 //! closed(b)   Grace(b), store Leaving, Left, store Out

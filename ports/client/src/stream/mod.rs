@@ -17,7 +17,7 @@
 //!
 //! For example, an acknowledgement is lost:
 //!
-//! ```text
+//! ```plain
 //! owner                                   gateway, at offset 7
 //! Append { after: 7, [m8] }          ->   adds m8; its answer At(8) is lost
 //! Append { after: 7, [m8, m9] }      ->   skips m8, adds m9

@@ -16,7 +16,7 @@
 //!   never sees an older value than before.
 //! - A client has a cursor in the gateway's copy, and no queue (E16).
 //!
-//! ```text
+//! ```plain
 //! Read { has: None }   ->   Update { head: 4, snapshot }
 //!                      <-   Changed
 //! Read { has: 4 }      ->   Update { head: 6, two patches }

@@ -5,7 +5,7 @@
 //! a data packet is a message ([`Data`]): a flag, a request id as a varint, a route, and the payload. The flag says which
 //! of id and route are present. For example, request 1 to the route `a.b` with the payload `{}`:
 //!
-//! ```text
+//! ```plain
 //! 04     00 00 08   00        01   03 61 2e 62   7b 7d
 //! data   length     request   id   route         payload
 //! ```

@@ -6,7 +6,7 @@
 //! After a crash, recovery must tell a torn tail, which was never acknowledged, from damage to acknowledged data. The
 //! disk may have kept any part of the last batch, so "nothing valid follows" is no test. Batch numbers decide (R20):
 //!
-//! ```text
+//! ```plain
 //! batch 7: ok ok | batch 8: BAD ok                  a torn tail: it is cut off
 //! batch 7: ok ok | batch 8: BAD ok | batch 9: ok    damage: batch 8 was synced, so the log refuses to open
 //! ```

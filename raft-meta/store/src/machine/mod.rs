@@ -11,7 +11,7 @@
 //! - A session gets nothing before its first renewal (R7). Its deadline never moves back, and its end is final (R6).
 //! - A release, a move or an ack names its grant, so a delayed copy cannot free a later one (R8).
 //!
-//! ```text
+//! ```plain
 //! entry 40   Acquire(g, session 7)   Granted, with index 40
 //! entry 41   Acquire(g, session 9)   Held by session 7
 //! entry 55   Tick                    session 7 expires; its row stays until a sweep

@@ -5,7 +5,7 @@
 //! reverse delta for each state and row: a patch that turns the new value into the old one. A reader starts from the
 //! current value, and applies the patches from the newest entry back.
 //!
-//! ```text
+//! ```plain
 //! old value   {"name":"sword","level":9}
 //! new value   {"name":"sword","level":10}
 //! patch       [[0,24],"9}"]                  copy 24 bytes of the new value, then append this text

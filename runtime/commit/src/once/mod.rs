@@ -4,7 +4,7 @@
 //! Each request therefore has a key: the argument that `#[once(argument)]` names, or else the call's request id. The grain
 //! stores the answer under that key, in its table `millet.requests`, and replays it to every retry.
 //!
-//! ```text
+//! ```plain
 //! redeem("r-17", 50)   no row: the method runs; one commit has the wallet and the answer
 //! redeem("r-17", 50)   the row has the same digest of arguments: the stored answer; the method does not run
 //! redeem("r-17", 99)   the row has another digest: BadArgument

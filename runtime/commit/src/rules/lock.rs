@@ -5,7 +5,7 @@
 //! *dies*, which means that it aborts and retries. All waits then point from old to young, so they form no cycle. A retry
 //! keeps its timestamp, and so becomes the oldest in the end.
 //!
-//! ```text
+//! ```plain
 //! the older holds A, and asks for B      it waits
 //! the younger holds B, and asks for A    it dies, and releases B; the older goes on
 //! ```

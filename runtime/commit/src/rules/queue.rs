@@ -4,7 +4,7 @@
 //! do. A transaction has several activations, so these dependencies form a graph. Commits that are stored as one are a
 //! *stage*. Each activation has a *line*: the stages that its memory counts as stored, oldest first.
 //!
-//! ```text
+//! ```plain
 //! line of A:  [1] [2]      stage 1 is in flight
 //! line of B:      [2]      stage 2 has a transaction of A and B; it waits for 1, and takes their further commits
 //! line of C:  [3]          stage 3 shares no activation; it is in flight too, and does not fail with 1

@@ -4,7 +4,7 @@
 //! longer than a turn, so a busy grain cannot wait for each one. There are two paths, and
 //! `runtime/src/state/save_policy.rs` chooses at the end of a plain turn:
 //!
-//! ```text
+//! ```plain
 //! direct:  direct.rs (calls encode.rs) --------------------------------------------------> store.rs
 //! queued:  changes.rs (calls encode.rs) --> queued.rs --> node's queue --> queue_driver.rs --> store.rs
 //! ```

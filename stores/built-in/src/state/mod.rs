@@ -4,7 +4,7 @@
 //! *floor*: the lowest token that may still use it. An activation first *opens* the state, which reads it and raises
 //! the floor in one step. The owner of a shard raises one floor for all its grains.
 //!
-//! ```text
+//! ```plain
 //! open   token 5              floor 5; returns version 3
 //! open   token 9              floor 9; returns version 3
 //! save   token 5, version 3   Fenced: the delayed write of the former owner

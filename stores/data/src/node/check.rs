@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::store::{INBOX_SLOT, Version};
-use millet_runtime::commit::fields::{field::Field, writing::panic_as_error};
+use millet_runtime::commit::fields::{field::Field, stored::panic_as_error};
 use millet_runtime::{RowKey as _, data::HostedGrain};
 use serde::Deserialize;
 

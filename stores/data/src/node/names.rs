@@ -10,7 +10,7 @@ use millet_core::{GrainId, store::StoreError};
 use millet_json::versioned;
 use millet_runtime::{
     Detached,
-    commit::fields::{slots::Slot, writing::panic_as_error},
+    commit::fields::{slots::Slot, stored::panic_as_error},
     data,
 };
 

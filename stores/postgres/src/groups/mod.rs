@@ -15,7 +15,7 @@
 //!
 //! Four saves on one lane:
 //!
-//! ```text
+//! ```plain
 //! A arrives             statement 1: [A]
 //! B, C, D arrive        they queue up while it runs
 //! statement 1 ends      statement 2: [B, C, D]

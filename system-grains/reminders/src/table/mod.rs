@@ -3,7 +3,7 @@
 //! The pages form a hash trie with a fan-out of 16. A page's key is a 1 followed by the first hexadecimal digits of its
 //! reminders' hashes. So a reminder with the hash `3a7…` lies on one page of this path:
 //!
-//! ```text
+//! ```plain
 //! 0x13 (a root) -> 0x13a -> 0x13a7 -> …
 //! ```
 //!
