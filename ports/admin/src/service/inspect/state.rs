@@ -12,7 +12,7 @@ use millet_proto::{
 };
 use millet_runtime::{
     Detached, NotWritten, StateWrite, StateWritten, StoredState,
-    commit::fields::{slots::Slot, writing::answered},
+    commit::fields::{retry::catch_store_panic, slots::Slot},
     data,
 };
 use tonic::Status;
@@ -80,7 +80,7 @@ async fn undeclared(node: &Detached, grain: &GrainId, slots: &[Arc<Slot>]) -> Ve
         if stores[..at].iter().any(|(_, earlier)| Arc::ptr_eq(earlier, store)) {
             continue;
         }
-        match answered(undeclared_in(store, grain, slots)).await {
+        match catch_store_panic(undeclared_in(store, grain, slots)).await {
             Ok(states) => found.extend(states),
             Err(StoreError::Unsupported(_)) => {}
             Err(error) => found.push(admin::StoredState {
