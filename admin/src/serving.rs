@@ -1,7 +1,9 @@
 //! The layers of the admin port: HTTP pages in front, then gRPC.
 
-use millet_grpc::{Repair, Repaired};
-use millet_listen::{ADMIN_STREAMS, inner_repair, server};
+use millet_ports::{
+    grpc::{Repair, Repaired},
+    listen::{ADMIN_STREAMS, inner_repair, server},
+};
 use tonic::{service::Routes, transport::Server};
 use tower::{
     Layer as _,

@@ -34,7 +34,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         configure().out_dir(folder(build)?).compile(&[includes[0].join("service.proto")], &includes)?;
     }
     configure().out_dir(folder("served")?).compile(&["served/shop.proto"], &["served"])?;
-    let arena = Path::new("../tests/proto");
+    let arena = Path::new("../../stub-gen/tests/proto");
     configure().out_dir(folder("arena")?).compile(&[arena.join("arena.proto")], &[arena])?;
 
     typescript(&out.join("clients"), &["proto/clients.proto", "tests/generated/channel.rs"])?;

@@ -1,4 +1,4 @@
-//! Must-fail controls: the proof switches one rule off and must then see its harm (testkit/README.md).
+//! Must-fail controls: the proof switches one rule off and must then see its harm (proof/README.md).
 //! Product code plants each bug as one `sabotage!` statement; without these statements the code is the product.
 //!
 //! Without the feature `controls`, which only the crates of `testkit/` turn on, [`off`] is the constant

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use millet_core::{SessionLease, limits};
+use crate::{SessionLease, limits};
 
 /// Cluster-wide times that decide whether a metadata failover freezes nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]

@@ -1,6 +1,6 @@
 //! The rules that the proof can switch off. [`crate::control`] explains the switch and exports them.
 
-/// A rule that can be switched off; named as in testkit/guarantees.md where it has a number.
+/// A rule that can be switched off; named as in proof/guarantees.md where it has a number.
 ///
 /// It serves Millet's own proof, and grows with every release. Programs must not depend on its variants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

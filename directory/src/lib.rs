@@ -65,7 +65,6 @@ mod setup;
 mod shard_hooks;
 pub mod shards;
 pub mod snowflake;
-pub mod timing;
 mod trip;
 pub mod view;
 mod watch;
@@ -78,6 +77,8 @@ pub use keeper::{Keeper, KeeperSettings};
 pub use keeper_loop::{KeeperEvent, KeeperIdentity, Vitals, keeper_loop};
 pub use metadata::{KeeperLink, Meta, ShardAck};
 pub use millet_core::lease::{Acquired, Holder, MetaError};
+#[doc(inline)]
+pub use millet_core::session_timing::{self as timing, SessionTiming, TimingError};
 pub use node_call::NodeCall;
 pub use owners::{Answers, Carried, Claim, HandedTo, Owner, Owners, Residents};
 pub use peer::{PeerId, Peers, Places, Sent};
@@ -87,5 +88,4 @@ pub use setup::{Deps, DirectoryConfig, TypeConfig};
 #[doc(hidden)]
 pub use shard_hooks::ShardListener;
 pub use snowflake::NoId;
-pub use timing::{SessionTiming, TimingError};
 pub use view::{Liveness, View};

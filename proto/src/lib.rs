@@ -3,6 +3,8 @@
 //!
 //! Wire to domain is `TryFrom`: a bad value is a [`WireError`], never a panic. Domain to wire is `From`.
 
+#[doc(hidden)]
+pub mod addresses;
 pub mod backup;
 pub mod call;
 pub mod codec;

@@ -1,4 +1,4 @@
-//! Exposes private decoders to the fuzz targets (`testkit/fuzz/`), with the feature `fuzzing` only. Each takes any
+//! Exposes private decoders to the fuzz targets (`proof/fuzz/`), with the feature `fuzzing` only. Each takes any
 //! bytes, and panics if accepted input does not survive a round trip.
 
 use std::{

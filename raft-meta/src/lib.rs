@@ -59,8 +59,8 @@ pub use member::{
     Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, MemberSummary, PinnedShards,
     StateUsage,
 };
-pub use millet_addresses::{AddressBook, Dial, Process};
 pub use millet_core::timing::Timing;
+pub use millet_proto::addresses::{AddressBook, Dial, Process};
 pub use millet_store::{
     engine::{self, EngineKind},
     group, history, identity, leader, log, machine, meta_group, state,

@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_codec::manifest::{State, is_system, signature::Signature};
 use millet_commit::fields::field::Visitor;
 use millet_core::{
     ClientMark, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
@@ -16,7 +17,6 @@ use millet_core::{
     service::Aliases,
     store::StateStore,
 };
-use millet_manifest::{State, is_system, signature::Signature};
 use parking_lot::Mutex;
 
 use crate::{

@@ -388,7 +388,7 @@ export const cases = {
     const net = await proxy();
     const [me, friend] = [await join("editor", net), await join("editor's friend")];
     await me.do("watch", OWN);
-    const lines = readFileSync("../../core/patch/tests/vectors.tsv", "utf8").split("\n").slice(0, 24);
+    const lines = readFileSync("../../codec/tests/patch/vectors.tsv", "utf8").split("\n").slice(0, 24);
     for (const [n, line] of lines.entries()) {
       if (n % 10 === 9) net.cut();
       await me.sees(OWN, await friend.call("Till/editor.show", { json: line.split("\t")[0] }));

@@ -157,7 +157,7 @@ export const csharpCases = {
 
   async "decoders: JSON, snapshots and patches give what JSON.parse gives"({ sdk }) {
     let before = "00";
-    for (const line of readFileSync("../../core/patch/tests/vectors.tsv", "utf8").trimEnd().split("\n")) {
+    for (const line of readFileSync("../../codec/tests/patch/vectors.tsv", "utf8").trimEnd().split("\n")) {
       const [json, snapshot, patch] = line.split("\t");
       const changes = [snapshot, patch].map((change) => sdk.do("patch", [before, change].map(bytes)));
       deepEqual(await Promise.all([sdk.do("parse", json), ...changes]), Array(3).fill(JSON.parse(json)));

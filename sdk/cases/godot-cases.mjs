@@ -167,7 +167,7 @@ export const godotCases = {
 
   async "decoders: JSON, snapshots and patches give what JSON.parse gives, but for U+0000"({ sdk }) {
     let before = "00";
-    for (const line of readFileSync("../../core/patch/tests/vectors.tsv", "utf8").trimEnd().split("\n")) {
+    for (const line of readFileSync("../../codec/tests/patch/vectors.tsv", "utf8").trimEnd().split("\n")) {
       const [json, snapshot, patch] = line.split("\t");
       const [parsed, ...changed] = await Promise.all([sdk.do("parse", json), ...[snapshot, patch].map((hex) => sdk.do("patch", [before, hex]))]);
       deepEqual([parsed, ...changed], Array(3).fill(JSON.parse(json.replaceAll("\\u0000", "\\ufffd"))));

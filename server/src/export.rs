@@ -14,8 +14,8 @@ use millet::{
     node::read_database,
     world::{World, private::Scratch},
 };
-use millet_data::{Backup, ExportedBackup};
 use millet_raft_meta::backup::{BackupReader, verify};
+use millet_system_grains::data::{Backup, ExportedBackup};
 
 /// Of a file that lists grains.
 const LIST_BYTES: usize = 256 * 1024 * 1024;

@@ -52,8 +52,8 @@ async fn play(dir: &Path, database: &str) -> String {
         backup.extend(piece.data);
     }
     fs::write(dir.join("backup"), backup).expect("a file");
-    let stores = millet_data::stores(&node.runtime().detached());
-    let states = millet_data::export(&stores, &grain_id::<ChestService>(1).ty, None, "").await;
+    let stores = millet_system_grains::data::stores(&node.runtime().detached());
+    let states = millet_system_grains::data::export(&stores, &grain_id::<ChestService>(1).ty, None, "").await;
     node.shutdown().await;
     states.expect("an export").lines
 }

@@ -17,7 +17,7 @@ use millet_proto::admin::{
     CancelRemindersRequest, ListRemindersRequest, ReminderFilter, RetryRemindersRequest, WriteOptions,
     reminder_service_client::ReminderServiceClient,
 };
-use millet_reminders::{Calls, Counted};
+use millet_system_grains::reminders::{Calls, Counted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

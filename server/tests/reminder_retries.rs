@@ -8,7 +8,7 @@ use millet::{
     reminders::Schedule,
     testing::{Cluster, eventually, pass},
 };
-use millet_reminders::{Calls, Counted, Found, Search, Wanted};
+use millet_system_grains::reminders::{Calls, Counted, Found, Search, Wanted};
 use parking_lot::Mutex;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -230,7 +230,7 @@ async fn t17_a_reminder_is_parked_although_its_page_ends_before_each_death_is_se
         field.cluster.crash(node);
         field.add_host().await;
         pass(SECOND).await;
-        for page in millet_reminders::roots() {
+        for page in millet_system_grains::reminders::roots() {
             field.cluster.node(0).runtime().deactivate(&page, SECOND).await;
         }
     }

@@ -78,7 +78,7 @@ impl Dial {
     }
 
     /// Converts to the dialer of `raft-meta`. An invalid address gives a channel whose calls fail.
-    pub fn or_failing(self) -> millet_addresses::Dial {
+    pub fn or_failing(self) -> millet_proto::addresses::Dial {
         let book = self.0.book();
         let connect = move |addr: &str, target: Option<SocketAddr>| {
             let channel = endpoint(addr)
@@ -92,7 +92,7 @@ impl Dial {
                 Endpoint::from_static("http://nowhere.invalid").connect_with_connector_lazy(fail)
             })
         };
-        millet_addresses::Dial::with_book(connect, book)
+        millet_proto::addresses::Dial::with_book(connect, book)
     }
 
     /// Connects only to `target`, if given. Otherwise resolves `addr`, and ends the connection when the peer moves.

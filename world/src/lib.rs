@@ -2,10 +2,13 @@
 //! these seams, so that production and the simulator run the same assembly.
 //!
 //! This folder is the only place that names the operating system, sockets and the task spawner's runtime.
+//! A node's settings are in `config`, which programs reach as `millet::config`.
 
 #[doc(hidden)]
 pub mod busy_poll;
 mod clock;
+#[doc(hidden)]
+pub mod config;
 #[doc(hidden)]
 pub mod dial;
 pub mod disk;
@@ -41,16 +44,15 @@ mod writes;
 
 use std::{fs::File, io, path::Path, sync::Arc};
 
+pub use clock::{OsClock, OsEntropy};
+pub use dial::Dial;
+pub use disk::RealDisk;
+pub use fatal::Fatal;
 use millet_core::{
     clock::Clock,
     limits, text,
     world::{Disk, Entropy, Spawner, Threads},
 };
-
-pub use clock::{OsClock, OsEntropy};
-pub use dial::Dial;
-pub use disk::RealDisk;
-pub use fatal::Fatal;
 pub use net::{Accepted, Incoming, OsNet};
 pub use places::{Placed, UnknownName};
 pub use sockets::{Listener, Net, Reading, Stream, Writing};

@@ -3,8 +3,8 @@
 use std::{fmt, future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use millet_addresses::AddressBook;
 use millet_core::BoxFuture;
+use millet_proto::addresses::AddressBook;
 
 use super::sockets::{Listener, Net, Stream};
 
@@ -171,7 +171,7 @@ impl Net for Placed {
 mod tests {
     use std::future::pending;
 
-    use millet_addresses::Process;
+    use millet_proto::addresses::Process;
     use parking_lot::Mutex;
 
     use super::*;

@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use millet_addresses::AddressBook;
 use millet_core::BoxFuture;
+use millet_proto::addresses::AddressBook;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

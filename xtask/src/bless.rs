@@ -13,7 +13,7 @@ pub const USAGE: &str = "       cargo xtask bless [--data VERSION]
 
 /// The package, and a part of the name, of each test that writes golden files. Generators come before their users.
 const TESTS: [(&str, &str); 6] = [
-    ("millet-patch", "golden"),
+    ("millet-codec", "golden"),
     ("millet-proto", "golden"),
     ("millet-macros", "every_wrong_definition"),
     ("millet-contracts", "golden"),

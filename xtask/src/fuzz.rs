@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: the targets of `testkit/fuzz/` under libFuzzer, some seconds each. The instrumentation needs
+//! `cargo xtask fuzz`: the targets of `proof/fuzz/` under libFuzzer, some seconds each. The instrumentation needs
 //! no nightly toolchain, libFuzzer itself a C++ compiler; `--asan` adds the address sanitizer, which needs
 //! both. `--stable` runs the property tests of the same decoders over and over instead, with nothing but
 //! the tests' own build.

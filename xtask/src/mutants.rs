@@ -13,9 +13,8 @@ mod weave;
 use std::{collections::BTreeSet, fs, io::Write as _, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use millet_process::said;
-
 use kept::Kept;
+use millet_process::said;
 use trial::{Fate, Workspace, is_commit_rule};
 use weave::Change;
 
@@ -42,7 +41,7 @@ const FILES: [(&str, &str); 24] = [
     ("millet-directory", "directory/src/view.rs"),
     ("millet-store", "raft-meta/store/src/machine/*.rs"),
     ("millet-store", "raft-meta/store/src/meta_group.rs"),
-    ("millet-state", "stores/built-in/src/state/*.rs"),
+    ("millet-store", "raft-meta/store/src/state/*.rs"),
     ("millet-runtime", "runtime/src/activation/fence.rs"),
     ("millet-runtime", "runtime/src/checks.rs"),
     ("millet-runtime", "runtime/src/state/loading.rs"),

@@ -1,17 +1,17 @@
 //! `cargo xtask paths`: no public path of `millet` or the kit is lost, and no method of their types. It compares the pages
 //! that `cargo doc` has written with a saved list, which only grows. Signatures are not compared: the programs in
-//! `testkit/released` show those. `derefs` refuses the new methods that would break a program.
+//! `compat/released` show those. `derefs` refuses the new methods that would break a program.
 
 mod derefs;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context, Result};
-
-use crate::{cargo, tidy};
 use derefs::Derefs;
 
-const SAVED: &str = "testkit/released/paths.txt";
+use crate::{cargo, tidy};
+
+const SAVED: &str = "compat/released/paths.txt";
 /// The folders of rustdoc's pages, and the paths under which programs name them.
 const CRATES: [(&str, &str); 6] = [
     ("millet", "millet"),

@@ -12,9 +12,9 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use campaign::{Campaign, Sums};
 
 use crate::{cargo, parallel};
-use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
 pub const USAGE: &str =
@@ -30,7 +30,7 @@ pub const USAGE: &str =
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
   --as-tests uses the build of the tests: no optimized build to wait for, but slower seeds
   --twice    runs every seed twice; both must be the same run
-  --table    writes what the sums in FILE have covered into testkit/README.md";
+  --table    writes what the sums in FILE have covered into proof/README.md";
 
 /// A seed that takes longer has hung. One can take a minute without optimization, and the gate runs it at the lowest priority.
 const SEED_LIMIT: Duration = Duration::from_secs(900);
@@ -49,7 +49,7 @@ struct Options {
 /// Runs it; whether all is well.
 pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     if let ["--table", sums] = words {
-        return write_table(&root.join("testkit/README.md"), sums.as_ref()).map(|()| true);
+        return write_table(&root.join("proof/README.md"), sums.as_ref()).map(|()| true);
     }
     let Options { seeds, twice, controls, as_tests, resume, mut campaign } = parse(words)?;
     let flags = if as_tests { &crate::AS_TESTS[..] } else { &["-p", "millet-sim", "--profile", "sim"] };

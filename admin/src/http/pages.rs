@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use millet_core::Clock;
-use millet_listen::Signs;
+use millet_ports::listen::Signs;
 use parking_lot::Mutex;
 
 use super::scrape_cache::ScrapeCache;

@@ -2,10 +2,9 @@
 
 use std::sync::{Arc, Weak};
 
-use millet_config::ports::label;
 use millet_edge::{budget::Budget, listen::Gateway};
-use millet_listen::Port;
-use millet_security::Expiry;
+use millet_ports::{listen::Port, security::Expiry};
+use millet_world::config::ports::label;
 
 use super::{Exposition, Metric, collect::certificate};
 

@@ -5,17 +5,20 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use millet_config::ports::label;
 use millet_core::NodeId;
 use millet_directory::Directory;
-use millet_edge_grains::MissedPushes;
-use millet_listen::{Addresses, Port};
-use millet_peer::{Refusal, Transport};
+use millet_ports::{
+    listen::{Addresses, Port},
+    peer::{Refusal, Transport},
+    security::{Expiry, Refusals},
+};
 use millet_raft_meta::Member;
-use millet_reminders::{Calls, Counted};
 use millet_runtime::{Runtime, TypeFigures};
-use millet_security::{Expiry, Refusals};
-use millet_world::{file_status::FileStatuses, os};
+use millet_system_grains::{
+    players::MissedPushes,
+    reminders::{Calls, Counted},
+};
+use millet_world::{config::ports::label, file_status::FileStatuses, os};
 
 use super::{Exposition, Metric};
 

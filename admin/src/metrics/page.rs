@@ -8,7 +8,7 @@ use super::Metric;
 const HEAD: &str = "\
 # Metrics
 
-Every node with an admin listener (`node.admin_listen`) answers `GET /metrics` there in Prometheus's text format. This page is made from the list in `ports/admin/src/metrics/mod.rs`; `cargo test -p millet-admin` fails where the two differ and says how to write it again.
+Every node with an admin listener (`node.admin_listen`) answers `GET /metrics` there in Prometheus's text format. This page is made from the list in `admin/src/metrics/mod.rs`; `cargo test -p millet-admin` fails where the two differ and says how to write it again.
 
 A counter starts at 0 with its process. Histograms are in seconds, with buckets from 1 µs to 10 s, 1-2-5 a decade. Counts of calls are exact. Times are taken of one turn in 16 of each method on each thread, the first one included, and only of turns that end with a reply: use `rate(…_sum)/rate(…_count)` and quantiles of the buckets, and `millet_grain_calls_total` for how many there were.
 
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn the_golden_page_of_metrics_is_what_the_list_says() {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/metrics.md");
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/metrics.md");
         if millet_testkit::is_blessing() {
             std::fs::write(&path, page()).expect("written");
         }

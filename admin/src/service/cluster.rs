@@ -8,6 +8,7 @@ use std::{
 
 use futures::{StreamExt, stream, stream::BoxStream};
 use millet_core::model::{SessionInfo, SessionState};
+use millet_ports::security::Days;
 use millet_proto::{
     admin::{
         self, GroupState, Health, MemberState, NodeState, TypeCount, cluster_service_server::ClusterService,
@@ -17,7 +18,6 @@ use millet_proto::{
         members_client::MembersClient, meta_client::MetaClient,
     },
 };
-use millet_security::Days;
 use millet_world::UnknownName;
 use tonic::{Request, Response, Status};
 

@@ -1,4 +1,4 @@
-//! `DataService`: lists, exports, imports and erases stored grains. The crate `millet_data` does the work.
+//! `DataService`: lists, exports, imports and erases stored grains. `system-grains/src/data` does the work.
 
 pub(super) mod repair;
 pub(super) mod work;
@@ -6,11 +6,11 @@ pub(super) mod work;
 use std::{mem::take, sync::Arc};
 
 use millet_core::{GrainId, GrainType, limits, model::SessionInfo};
-use millet_data::{DataError, ErasedGrain, ImportOptions};
 use millet_proto::{
     admin::{self, GrainName, WriteOptions, data_service_server::DataService},
     wire::{InspectExportRequest, InspectListRequest, inspect_data_client::InspectDataClient},
 };
+use millet_system_grains::data::{DataError, ErasedGrain, ImportOptions};
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
 use super::{Admin, Answer, ask_members::type_of, inspect::name_of, write::WriteRequest};
@@ -143,7 +143,7 @@ impl DataService for Service {
             let ends = format!("the activation of {grain} ends in good order, if there is one");
             let removed = match dry_run {
                 true => "its states, rows, messages and reminders are removed".to_owned(),
-                false => removed(millet_data::erase(&node, grain).await.map_err(status)?),
+                false => removed(millet_system_grains::data::erase(&node, grain).await.map_err(status)?),
             };
             Ok([ends, removed].into_iter().chain(REMAINS.map(String::from)).collect())
         };
@@ -167,9 +167,9 @@ pub(super) async fn list(
 ) -> Answer<admin::ListStoredResponse> {
     let ty = type_of(&admin.directory()?.view(), &request.r#type)?;
     let (stores, page) =
-        (millet_data::stores(&admin.runtime()?.detached()), request.page.unwrap_or_default());
+        (millet_system_grains::data::stores(&admin.runtime()?.detached()), request.page.unwrap_or_default());
     let limit = if page.size == 0 { PAGE_GRAINS } else { limits::PAGE_ITEMS.min(page.size as usize) };
-    let found = millet_data::list(&stores, &ty, &page.token, limit).await.map_err(status)?;
+    let found = millet_system_grains::data::list(&stores, &ty, &page.token, limit).await.map_err(status)?;
     let shown =
         |(key, states)| admin::StoredGrain { name: Some(name_of(&GrainId { ty: ty.clone(), key })), states };
     let grains = found.grains.into_iter().map(shown).collect();
@@ -187,9 +187,13 @@ pub(super) async fn export(
 ) -> Answer<admin::ExportDataResponse> {
     let ty = type_of(&admin.directory()?.view(), &request.r#type)?;
     let only = request.key.map(|key| admin.grain_named(Some(GrainName { r#type: request.r#type, key })));
-    let (only, stores) =
-        (only.transpose()?.map(|grain| grain.key), millet_data::stores(&admin.runtime()?.detached()));
-    let part = millet_data::export(&stores, &ty, only.as_ref(), &request.token).await.map_err(status)?;
+    let (only, stores) = (
+        only.transpose()?.map(|grain| grain.key),
+        millet_system_grains::data::stores(&admin.runtime()?.detached()),
+    );
+    let part = millet_system_grains::data::export(&stores, &ty, only.as_ref(), &request.token)
+        .await
+        .map_err(status)?;
     Ok(Response::new(admin::ExportDataResponse {
         lines: part.lines,
         next_token: part.token,
@@ -205,7 +209,9 @@ async fn import(admin: &Admin, request: admin::ImportDataRequest) -> Answer<admi
     let (node, view) = (admin.runtime()?.detached(), admin.directory()?.view());
     let kinds = |ty: &GrainType| view.type_row(ty).map(|row| row.keys);
     let options = ImportOptions { overwrite, unread, dry_run, rewind };
-    let done = millet_data::import(&node, (&lines, last), &token, &kinds, options).await.map_err(status)?;
+    let done = millet_system_grains::data::import(&node, (&lines, last), &token, &kinds, options)
+        .await
+        .map_err(status)?;
     Ok(Response::new(admin::ImportDataResponse {
         taken_bytes: done.taken_bytes as u64,
         next_token: done.token,

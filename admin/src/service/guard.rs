@@ -6,12 +6,12 @@ use std::{
     task::{Context, Poll},
 };
 
-use millet_proto::permission::{Permission, needed};
-pub use millet_security::Level;
-use millet_security::{
+pub use millet_ports::security::Level;
+use millet_ports::security::{
     Bearer,
     access::{Access, HEALTH, REFLECTION, turned_away, unauthenticated},
 };
+use millet_proto::permission::{Permission, needed};
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 

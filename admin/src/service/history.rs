@@ -1,13 +1,13 @@
-//! `HistoryService`: lists, finds, shows, compares and restores. The crate `millet_data` does the work, on a host of the type.
+//! `HistoryService`: lists, finds, shows, compares and restores. `system-grains/src/data` does the work, on a host of the type.
 
 use std::{mem::take, sync::Arc};
 
 use millet_core::GrainId;
-use millet_data::{
+use millet_proto::admin::{self, GrainName, history_point, history_service_server::HistoryService};
+use millet_system_grains::data::{
     HistoryOf,
     history::{Cause, Filter, ListedChange, PastValue, Point, RestoreOptions},
 };
-use millet_proto::admin::{self, GrainName, history_point, history_service_server::HistoryService};
 use tonic::{Request, Response, Status};
 
 use super::{

@@ -1,15 +1,15 @@
-//! `JobService`: checks and encodes what operators ask for, and hands it to the job's grain in `millet_jobs`.
+//! `JobService`: checks and encodes what operators ask for, and hands it to the job's grain in `system-grains/src/jobs`.
 
 use std::{collections::BTreeSet, mem::take, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{CallError, GrainId, Key, PlatformError, Service as _, offer::Spread};
-use millet_gateway::JsonMethod;
-use millet_jobs::{BATCH, Call, Change, JobRef, ListPart, MAX_RATE, Pace, Progress, State};
+use millet_ports::api::JsonMethod;
 use millet_proto::{
     admin::{self, GrainName, JobChange, JobState, StartJobRequest, job_service_server::JobService},
     wire::InspectStartJobRequest,
 };
+use millet_system_grains::jobs::{BATCH, Call, Change, JobRef, ListPart, MAX_RATE, Pace, Progress, State};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -162,8 +162,8 @@ fn grain(admin: &Admin, id: &str) -> Result<JobRef, Status> {
             "a job's id has 1 to {ID_BYTES} letters, digits, dots, dashes and underscores"
         ))
     })?;
-    match is_hosted(admin, millet_jobs::JobService::NAME)? {
-        true => Ok(admin.runtime()?.get::<millet_jobs::JobService>(key)),
+    match is_hosted(admin, millet_system_grains::jobs::JobService::NAME)? {
+        true => Ok(admin.runtime()?.get::<millet_system_grains::jobs::JobService>(key)),
         false => {
             Err(Status::unavailable("no node hosts jobs; start a node of this version that hosts grains"))
         }

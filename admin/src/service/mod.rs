@@ -58,6 +58,7 @@ pub use guard::{Guard, Guarded, Level};
 pub use inbox::ArgumentsToJson;
 use millet_core::{BootTime, NodeId, store::Database};
 use millet_directory::Directory;
+use millet_ports::security::Expiry;
 use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
@@ -74,7 +75,6 @@ use millet_proto::{
 };
 use millet_raft_meta::{Dial, Member, opaque::Opaque};
 use millet_runtime::Runtime;
-use millet_security::Expiry;
 use millet_world::World;
 use operations::Operations;
 use parking_lot::Mutex;
@@ -221,7 +221,7 @@ impl Admin {
             .add_service(data)
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
-        Ok(millet_grpc::add_reflection(routes, sets)?)
+        Ok(millet_ports::grpc::add_reflection(routes, sets)?)
     }
 
     fn directory(&self) -> Result<Arc<Directory>, Status> {

@@ -210,7 +210,7 @@ impl Admin {
         let view = self.directory()?.view();
         let others = |ty: &GrainType| view.eligible(ty).filter(|s| s.node.id != node.node.id).count();
         // Jobs wait for a host, so the only node of a build that has them may be drained and rolled back.
-        let jobs = <millet_jobs::JobService as millet_core::Service>::NAME;
+        let jobs = <millet_system_grains::jobs::JobService as millet_core::Service>::NAME;
         let types = || node.node.types.iter().filter(|d| d.ty.as_str() != jobs);
         let alone: Vec<_> = types().filter(|d| others(&d.ty) == 0).map(|d| d.ty.as_str()).collect();
         if !alone.is_empty() {

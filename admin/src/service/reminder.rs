@@ -4,7 +4,7 @@ use std::{sync::Arc, time::SystemTime};
 
 use millet_core::{GrainType, Key, KeyKind, PlatformError};
 use millet_proto::admin::{self, ReminderFilter, ReminderState, reminder_service_server::ReminderService};
-use millet_reminders::{Found, Search, Wanted};
+use millet_system_grains::reminders::{Found, Search, Wanted};
 use tonic::{Request, Response, Status};
 
 use super::{Admin, Answer, write::WriteRequest};

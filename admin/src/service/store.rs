@@ -101,7 +101,7 @@ async fn move_some(admin: &Admin, request: &admin::MoveStoreRequest) -> Answer<a
 
 /// This node's stores, without its name.
 pub(super) async fn own(admin: &Admin) -> Result<NodeStore, Status> {
-    let own_stores = millet_data::stores(&admin.runtime()?.detached()).added();
+    let own_stores = millet_system_grains::data::stores(&admin.runtime()?.detached()).added();
     let mut node = NodeStore { own_stores, ..NodeStore::default() };
     if let Ok(database) = database(admin) {
         let DatabaseStatus { name, id, owner, progress, findings } = database.status().await;

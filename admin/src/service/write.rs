@@ -3,8 +3,8 @@
 use std::{future::Future, net::SocketAddr, sync::Arc, time::Duration};
 
 use millet_core::BoxFuture;
+use millet_ports::security::Bearer;
 use millet_proto::admin::{OperationRecord, WriteOptions, WriteResult};
-use millet_security::Bearer;
 use prost::Name;
 use tonic::{Extensions, Request, Status};
 use xxhash_rust::xxh3::xxh3_64;

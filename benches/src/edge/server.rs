@@ -94,7 +94,7 @@ impl Server {
             self.child.tell(&format!("decode {}", serde_json::to_string(packets)?))?;
             return self.child.hears();
         }
-        let mut value = millet_patch::Value::from_json("null")?;
+        let mut value = millet_codec::patch::Value::from_json("null")?;
         let apply = |packet: &Vec<u8>| -> Result<String> {
             // A snapshot is also a patch.
             value = value.apply(&packet[7..]).with_context(|| packet.escape_ascii().to_string())?;

@@ -3,12 +3,13 @@
 
 use std::{fmt, marker::PhantomData};
 
-use millet_json::{parameters::Parameters, travel};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor},
     ser::SerializeMap,
 };
+
+use crate::json::{parameters::Parameters, travel};
 
 /// So many names of one call are matched to parameters. Later ones count as not sent, which can only refuse the call.
 const MATCHED_NAMES: usize = 1024;

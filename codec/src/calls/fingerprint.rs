@@ -6,12 +6,12 @@
 mod canonical;
 mod protobuf;
 
+use canonical::{Canonical, Error, Parts};
 use millet_core::{ErrorKind, marks::Fingerprint};
-use millet_json::named;
+pub use protobuf::{IdField, Nested, of_message};
 use serde::Serialize;
 
-use canonical::{Canonical, Error, Parts};
-pub use protobuf::{IdField, Nested, of_message};
+use crate::json::named;
 
 /// The arguments of a Rust-first method, as far as they were added.
 pub struct Fields {

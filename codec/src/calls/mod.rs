@@ -16,6 +16,8 @@ mod weight;
 
 use std::{convert::Infallible, marker::PhantomData};
 
+pub use arguments::{Arguments, WritableArguments, argument};
+use arguments::{Names, WithNames};
 use bytes::Bytes;
 #[doc(inline)]
 pub use millet_core::retries::is_result_too_large;
@@ -23,21 +25,19 @@ use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
     retries::{LARGE_RESULT, UNSENT},
 };
-use millet_json::{
-    named::{self, Written, skipped},
-    parameters::Parameters,
-    travel,
-};
 use serde::{
     Serialize,
     de::{DeserializeOwned, DeserializeSeed},
 };
-
-pub use arguments::{Arguments, WritableArguments, argument};
-use arguments::{Names, WithNames};
-#[doc(hidden)]
-pub use millet_manifest::signature;
 pub use weight::heap_bytes;
+
+use crate::json::{
+    named::{self, Written, skipped},
+    parameters::Parameters,
+    travel,
+};
+#[doc(hidden)]
+pub use crate::manifest::signature;
 
 /// What may travel as an argument, result or error of a Rust-first method.
 #[diagnostic::on_unimplemented(
@@ -135,7 +135,7 @@ pub fn encode_named_exactly<T: Serialize>(
 /// The bytes of a value, and whether they are ambiguous.
 #[inline]
 fn within_limit(
-    written: Result<Written, millet_json::Error>,
+    written: Result<Written, crate::json::Error>,
     place: &str,
 ) -> Result<(Bytes, bool), ErrorKind> {
     let Written { bytes, is_ambiguous } = written.map_err(|e| unencodable(place, &e))?;
@@ -145,7 +145,7 @@ fn within_limit(
     }
 }
 
-fn unencodable(place: &str, why: &millet_json::Error) -> ErrorKind {
+fn unencodable(place: &str, why: &crate::json::Error) -> ErrorKind {
     ErrorKind::BadArgument { why: format!("{place}: cannot be encoded: {why}") }
 }
 
@@ -336,7 +336,7 @@ pub fn decode_named_value<T: Wire>(outcome: Outcome, place: &str) -> Result<T, C
 /// # Errors
 /// Why it has no such form.
 pub fn event_json<T: Serialize>(event: &T) -> Result<String, String> {
-    millet_json::write(event, millet_json::Form::Sent).map_err(|e| e.to_string())
+    crate::json::write(event, crate::json::Form::Sent).map_err(|e| e.to_string())
 }
 
 /// An event from that JSON.
@@ -344,7 +344,7 @@ pub fn event_json<T: Serialize>(event: &T) -> Result<String, String> {
 /// # Errors
 /// Why the JSON does not fit the type.
 pub fn event_from_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
-    millet_json::parse(json).map_err(|e| e.to_string())
+    crate::json::parse(json).map_err(|e| e.to_string())
 }
 
 /// The error for a method id that an interface does not have.

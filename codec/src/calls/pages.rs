@@ -1,7 +1,8 @@
 //! The results of stream methods. An item or an error is encoded as that of a plain method would be.
 
 use millet_core::{CallError, Outcome, PlatformError};
-pub use millet_stream::{Page, Reader, Streaming};
+
+pub use crate::stream::{Page, Reader, Streaming};
 
 type Decoded<T, M> = Result<T, CallError<<M as millet_core::Method>::Error>>;
 

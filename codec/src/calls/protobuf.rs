@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use millet_json::named::skipped;
 use prost::{
     DecodeError, Message,
     encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field},
 };
+
+use crate::json::named::skipped;
 
 /// So many different fields of one message are tested. If it has more, it counts as having an unknown one.
 const TESTED_FIELDS: usize = 256;

@@ -7,7 +7,7 @@ macro_rules! collect_in_loops {
         #[inline]
         fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<Self::Ok, Self::Error> {
             let items = items.into_iter();
-            let mut list = self.serialize_seq($crate::collect::exact(items.size_hint()))?;
+            let mut list = self.serialize_seq($crate::json::collect::exact(items.size_hint()))?;
             for item in items {
                 SerializeSeq::serialize_element(&mut list, &item)?;
             }
@@ -20,7 +20,7 @@ macro_rules! collect_in_loops {
             entries: I,
         ) -> Result<Self::Ok, Self::Error> {
             let entries = entries.into_iter();
-            let mut map = self.serialize_map($crate::collect::exact(entries.size_hint()))?;
+            let mut map = self.serialize_map($crate::json::collect::exact(entries.size_hint()))?;
             for (key, value) in entries {
                 map.serialize_key(&key)?;
                 map.serialize_value(&value)?;

@@ -8,7 +8,7 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use crate::{Error, collect::collect_in_loops, scan::short_word, stack};
+use crate::json::{Error, collect::collect_in_loops, scan::short_word, stack};
 
 /// Hashes a value.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::json::{
     Error, Form, Written,
     digest::digest,
     read::{Seen, read_stored},

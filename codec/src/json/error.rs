@@ -52,7 +52,7 @@ impl Error {
 
     #[cold]
     pub(crate) fn too_deep() -> Self {
-        Self::new(format!("lists and objects lie more than {} deep in one another", crate::LEVELS))
+        Self::new(format!("lists and objects lie more than {} deep in one another", crate::json::LEVELS))
     }
 
     #[cold]
@@ -163,12 +163,12 @@ impl de::Error for Error {
         Self::new(what.to_string())
     }
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        crate::mismatch::record(&found, expected);
+        crate::json::mismatch::record(&found, expected);
         Self::new(format!("expected {}, found {}", wanted(expected), shown(&found)))
     }
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
         if let Unexpected::Bytes(_) = found {
-            crate::mismatch::record(&found, expected);
+            crate::json::mismatch::record(&found, expected);
         }
         let wanted = range(&expected.to_string()).unwrap_or_else(|| wanted(expected));
         Self::new(format!("expected {wanted}, found {}", shown(&found)))

@@ -4,7 +4,7 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer as _, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use crate::{
+use crate::json::{
     Error,
     key::{Key, Poisoned},
     read::Reader,
@@ -64,7 +64,7 @@ fn in_member(error: Error, reader: &Reader<'_>, at: usize) -> Error {
 /// Adds the unknown members of the object at `start` to the error for a missing field.
 #[cold]
 pub(crate) fn beside_others(error: Error, start: Cursor<'_>, fields: &'static [&'static str]) -> Error {
-    error.beside(|| crate::raw::others(start, fields))
+    error.beside(|| crate::json::raw::others(start, fields))
 }
 
 /// The error for an object or a list that has more entries than its type reads.

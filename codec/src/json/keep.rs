@@ -19,14 +19,14 @@
 //! Invariants:
 //!
 //! - A member goes back only into the same object. That is one whose type writes the same fields and tags
-//!   ([`crate::shape`]). Inside an `Option` it also has the same first field, and as a map's value the same `id`.
+//!   ([`crate::json::shape`]). Inside an `Option` it also has the same first field, and as a map's value the same `id`.
 //! - A list item is the same if it is unchanged. Otherwise its first field identifies it, if no other item of the list
 //!   had or has that value there ([`ItemIdentity`]).
 //! - A member without such a place is dropped and reported. A later save does not bring it back ([`Kept::merge_into`]).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use crate::{
+use crate::json::{
     Written, ensure_stack,
     erased::{Read, Value},
     lost::{Unmatched, ignored_members},
@@ -267,7 +267,7 @@ impl Kept {
 
     /// Merges the unknown fields into the JSON that the type has written. The result keeps only those that found their
     /// place, so that nothing deleted comes back later.
-    pub(crate) fn merge_into<'a>(&'a self, written: &Written) -> Merged<'a> {
+    pub(super) fn merge_into<'a>(&'a self, written: &Written) -> Merged<'a> {
         let mut merged = Merged {
             json: String::with_capacity(written.json.len() + 64),
             kept: None,

@@ -8,7 +8,7 @@ use serde::{
     ser::{Impossible, Serialize, Serializer},
 };
 
-use crate::{
+use crate::json::{
     Error, Form, SOME,
     read::{Reader, out_of_range, visit_text, wide_in},
     resolve::SPOILED,

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::{
+use crate::json::{
     Copy, Error, Form, Written, ensure_stack,
     erased::Value,
     named,

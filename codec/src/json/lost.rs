@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use crate::{
+use crate::json::{
     ensure_stack,
     raw::{Inside, Member, Node},
     variants::{self, NONSENSE, Suspects, texts},

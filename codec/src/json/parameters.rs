@@ -2,7 +2,7 @@
 //!
 //! A build may add a parameter or remove one. A call that shows both at once may come from a rename, and is refused.
 
-use crate::{Error, skips};
+use crate::json::{Error, skips};
 
 /// An error shows so many names of unread arguments, and so many characters of each: the caller chooses them.
 const SHOWN_NAMES: usize = 8;

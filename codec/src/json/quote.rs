@@ -1,8 +1,8 @@
-//! Rewrites existing JSON so that its large integers are strings, as in [`Form::Sent`](crate::Form::Sent).
+//! Rewrites existing JSON so that its large integers are strings, as in [`Form::Sent`](crate::json::Form::Sent).
 
 use std::borrow::Cow;
 
-use crate::scan::Cursor;
+use crate::json::scan::Cursor;
 
 /// The digits of 2^53.
 const LONG_DIGITS: usize = 16;

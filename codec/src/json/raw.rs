@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, collections::HashMap};
 
-use crate::{Error, LEVELS, ensure_stack, error, scan::Cursor, shape::hash};
+use crate::json::{Error, LEVELS, ensure_stack, error, scan::Cursor, shape::hash};
 
 /// A value in a JSON document.
 pub(crate) struct Node<'a> {
@@ -129,7 +129,7 @@ fn many<'a, T>(
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>, Error> {
     let mut cursor = Cursor::new(text);
     if cursor.peek()? != b'{' {
-        let found = crate::error::text(&text[cursor.at..]);
+        let found = crate::json::error::text(&text[cursor.at..]);
         return Err(Error::new(format!("expected an object, found {found}")));
     }
     let members = many(&mut cursor, b'}', |cursor| {

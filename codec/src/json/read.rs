@@ -24,7 +24,7 @@ pub(crate) use self::{
     seen::Seen,
     whole::{read_guessing, read_sent, read_stored},
 };
-use crate::{
+use crate::json::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant, beside_others, too_long},
     resolve::{Guess, SPOILED, bytes},

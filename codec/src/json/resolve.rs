@@ -29,7 +29,7 @@ use self::{
     bytes::Lists,
     candidates::{Candidate, Group},
 };
-use crate::{
+use crate::json::{
     Error,
     mismatch::{self, Mismatch, Scalar},
 };

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::{Error, error};
+use crate::json::{Error, error};
 
 /// The largest integer that JavaScript holds safely: `Number.MAX_SAFE_INTEGER`.
 pub(crate) const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;

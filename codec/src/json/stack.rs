@@ -7,7 +7,7 @@ use std::mem;
 
 use serde::{Serialize, Serializer};
 
-use crate::Error;
+use crate::json::Error;
 
 /// The remaining stack is checked once in this many levels.
 pub(crate) const CHECK_EVERY: usize = 8;

@@ -16,7 +16,7 @@ use serde::{
     ser::{SerializeMap as _, Serializer as _},
 };
 
-use crate::{
+use crate::json::{
     Any, Copy, Error, Form, members,
     parameters::Parameters,
     parse,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
+use crate::json::{
     Form,
     raw::{Inside, Member, Node, parse},
     write,

@@ -8,7 +8,7 @@ use std::{
     ops::Range,
 };
 
-use crate::{
+use crate::json::{
     ensure_stack,
     raw::{Inside, Node},
     scan::Cursor,

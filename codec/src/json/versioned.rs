@@ -3,7 +3,7 @@
 //! A release without versions must fail to load it. That release keeps the unknown members of an object, and reads a list
 //! as a struct's fields in order. So it is a list whose first item fits no realistic field.
 
-use crate::scan::{Cursor, Number};
+use crate::json::scan::{Cursor, Number};
 
 /// The tokens before the version. A tool may have put spaces between them.
 const MARK: [&str; 12] = ["[", "[", "true", ",", "[", "[", "-0.5", "]", "]", "]", ",", "\"millet.version\""];

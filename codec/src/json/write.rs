@@ -1,4 +1,4 @@
-//! The JSON serializer. Values that JSON has no form for get one that [`crate::read`] knows.
+//! The JSON serializer. Values that JSON has no form for get one that [`crate::json::read`] knows.
 
 use std::{any::type_name, ops::Range};
 
@@ -8,7 +8,7 @@ use serde::ser::{
     SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use crate::{
+use crate::json::{
     Error, Form, LEVELS, RAW, SOME,
     collect::collect_in_loops,
     key::{KeyWriter, is_doubtful},
@@ -22,7 +22,7 @@ pub(crate) struct Writer {
     out: Vec<u8>,
     pub form: Form,
     /// Escapes the first character of each string that looks like a number, and writes an f32 with the digits of an
-    /// f64. Then even `deserialize_any` reads both back exactly: see [`crate::resolve::Guess`].
+    /// f64. Then even `deserialize_any` reads both back exactly: see [`crate::json::resolve::Guess`].
     pub marked: bool,
     /// No more bytes than this.
     limit: usize,

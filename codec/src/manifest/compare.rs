@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use values::Flow;
 
-use crate::{
+use crate::manifest::{
     Grain, Manifest, ManifestError, Report, Routing,
     Severity::{Breaking, Note, Refused, Unjudged},
     Stage::{Back, Clients, Forward},

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::shape::{Field, Shape, is_default};
+use crate::manifest::shape::{Field, Shape, is_default};
 
 /// Fields with a default may be added without raising it.
 const FORMAT: u32 = 1;

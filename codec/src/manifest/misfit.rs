@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Absent, Field, Shape};
+use crate::manifest::{Absent, Field, Shape};
 
 /// One difference between a writer and a reader.
 #[derive(Clone, Copy)]

@@ -26,7 +26,7 @@
 //! - `misfit`: where one shape cannot read what another writes. `compare`: what that means, as a `report`.
 
 mod compare;
-mod manifest;
+mod document;
 mod misfit;
 mod probe;
 mod report;
@@ -35,7 +35,7 @@ pub mod signature;
 mod trace;
 
 pub use compare::{check_same_game, compare};
-pub use manifest::{Grain, Manifest, ManifestError, Method, Routing, State, Topic, is_system};
+pub use document::{Grain, Manifest, ManifestError, Method, Routing, State, Topic, is_system};
 pub use report::{Finding, Report, Severity, Stage};
 pub use shape::{Absent, Field, Shape};
 pub use trace::Tracer;

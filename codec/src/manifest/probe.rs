@@ -8,7 +8,7 @@ use serde::de::{
     self, DeserializeSeed, Deserializer, EnumAccess, Expected, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use crate::Shape;
+use crate::manifest::Shape;
 
 pub(crate) type Names = &'static [&'static str];
 

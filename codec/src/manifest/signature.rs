@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
 
-use crate::Tracer;
+use crate::manifest::Tracer;
 
 /// The types of one Rust-first method.
 pub struct Signature {

@@ -10,7 +10,7 @@ use std::{
 
 use serde::de::DeserializeOwned;
 
-use crate::{
+use crate::manifest::{
     Absent, Field, Shape,
     probe::{Asked, Input, Names, Stop},
 };

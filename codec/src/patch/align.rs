@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::wire::{Kind, Reader};
+use crate::patch::wire::{Kind, Reader};
 
 /// An index in the old list, and one in the new.
 type Pair = (usize, usize);

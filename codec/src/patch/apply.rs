@@ -1,7 +1,7 @@
 //! Follows a patch. Each byte of the old value and of the patch is copied at most once, and an edit goes no deeper
 //! than the old value. The caller checks the result, and with it what the patch has brought.
 
-use crate::{
+use crate::patch::{
     error::Error,
     wire::{Kind, Reader, enclose},
 };

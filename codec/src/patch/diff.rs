@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::{
+use crate::patch::{
     align,
     error::Error,
     wire::{Kind, Reader, put_head_at},

@@ -4,7 +4,7 @@ use std::{fmt, ops::Range};
 
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::{
+use crate::patch::{
     error::{Error, MAX_BYTES, check_size, deeper},
     wire::{FALSE, Kind, NULL, TRUE, enclose, put_head, put_number},
 };

@@ -3,7 +3,7 @@
 
 use std::{cmp::Ordering, ops::Range};
 
-use crate::{
+use crate::patch::{
     diff::{Edit, change},
     error::Error,
     from_json::Writer,
@@ -35,7 +35,7 @@ impl Members {
     /// Adds a member, and returns its number.
     ///
     /// # Errors
-    /// As [`Value::from_json`](crate::Value::from_json) for one object with all members. Nothing is added then.
+    /// As [`Value::from_json`](crate::patch::Value::from_json) for one object with all members. Nothing is added then.
     pub fn push(&mut self, key: &str, json: &str) -> Result<u32, Error> {
         let out = &mut self.writer.out;
         let start = out.len();

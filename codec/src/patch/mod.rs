@@ -13,13 +13,13 @@
 //! - A patch does not name its base. The caller must apply it to the value that it was made from.
 //!
 //! ```
-//! # use millet_patch::Value;
+//! # use crate::patch::Value;
 //! let old = Value::from_json(r#"{"name":"Ada","x":1}"#)?;
 //! let new = Value::from_json(r#"{"name":"Ada","x":2}"#)?;
 //! let patch = old.diff(&new).expect("they differ");
 //! assert_eq!(patch, [0xb2, 0x81, 0x12]);
 //! assert_eq!(Value::from_snapshot(old.snapshot())?.apply(&patch)?, new);
-//! # Ok::<(), millet_patch::Error>(())
+//! # Ok::<(), crate::patch::Error>(())
 //! ```
 //!
 //! The three bytes mean: an edit of two steps; keep one member; give the next the value 2.
@@ -50,7 +50,7 @@ pub struct Value(Arc<[u8]>);
 
 impl Value {
     /// Reads JSON as `JSON.parse` does: an integer beyond 2^53 is rounded, and the last of two equal keys wins.
-    /// `millet_json::Form::Sent` writes such integers as text, so they stay exact.
+    /// `crate::json::Form::Sent` writes such integers as text, so they stay exact.
     ///
     /// # Errors
     /// The text is not JSON, or the value is over [`MAX_BYTES`] or [`MAX_DEPTH`].

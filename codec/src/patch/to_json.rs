@@ -1,6 +1,6 @@
 //! Writes a snapshot as JSON.
 
-use crate::{
+use crate::patch::{
     error::Error,
     wire::{Kind, MAX_NUMBER, Reader, Token},
 };

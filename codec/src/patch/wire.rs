@@ -1,6 +1,6 @@
 //! The parts of the format. Each value and each step of a patch begins with a head: a kind and a number.
 
-use crate::error::{Error, deeper};
+use crate::patch::error::{Error, deeper};
 
 /// The largest number of a head, which a double still holds exactly.
 pub(crate) const MAX_NUMBER: u64 = (1 << 53) - 1;

@@ -13,7 +13,7 @@ pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 /// The readers that wait at one [`News`]. Further ones poll.
 const READERS: usize = 16_384;
 
-/// Wakes the readers that [`Page::wait`](crate::Page::wait) has left waiting. A field of the grain; it is not stored.
+/// Wakes the readers that [`Page::wait`](crate::stream::Page::wait) has left waiting. A field of the grain; it is not stored.
 #[derive(Default, Debug)]
 pub struct News(pub(crate) Waiters);
 

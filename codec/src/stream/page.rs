@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millet_core::{BoxFuture, ErrorKind, Method, limits};
 use prost::Message as _;
 
-use crate::news::{LONG_POLL, News, Waiters};
+use crate::stream::news::{LONG_POLL, News, Waiters};
 
 /// Some items `T` of a stream, and how it goes on. `A` are the arguments of the method.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ use millet_core::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::page::{Next, Page, Streaming};
+use crate::stream::page::{Next, Page, Streaming};
 
 /// How long the call for one page is retried: several failovers. Then the reader gets the error.
 const RETRY_FOR: Duration = Duration::from_secs(30);

@@ -1,6 +1,6 @@
 //! Whatever an older build does to a list between its saves: no item gets what was unknown of another.
 
-use millet_json::{load, save};
+use millet_codec::json::{load, save};
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 

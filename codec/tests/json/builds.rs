@@ -5,10 +5,10 @@ use std::{
     marker::PhantomData,
 };
 
-use millet_json::{known::is_in_message, load, named::skipped, versioned};
+use millet_codec::json::{known::is_in_message, load, named::skipped, versioned};
 use serde::{Deserialize, Serialize};
 
-use crate::kept::{becomes, turn};
+use crate::json::kept::{becomes, turn};
 
 #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_json::{Loaded, load, save};
+use millet_codec::json::{Loaded, load, save};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 #[derive(Serialize, Deserialize, Default)]
@@ -278,7 +278,7 @@ fn unknown_fields_in_a_set_stay_with_their_item_or_go() {
     let badges: Vec<String> = (0..20).map(|id| format!(r#"{{"id":{id},"tier":1,"note":{id}}}"#)).collect();
     for _ in 0..5 {
         let (json, _) = turn::<std::collections::HashSet<Badge>>(&format!("[{}]", badges.join(",")), |_| {});
-        let all: Vec<BTreeMap<String, u64>> = millet_json::parse(&json).expect("readable");
+        let all: Vec<BTreeMap<String, u64>> = millet_codec::json::parse(&json).expect("readable");
         assert!(all.iter().all(|badge| badge.get("note").is_none_or(|note| *note == badge["id"])), "{json}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, marker::PhantomData, net::IpAddr};
 
-use millet_json::named::{self, skipped};
+use millet_codec::json::named::{self, skipped};
 use proptest::{collection::vec, prelude::*, sample::select};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -223,7 +223,7 @@ fn lists_may_be_as_deep_as_in_rmp_serde() {
 #[test]
 fn an_error_has_the_path_of_its_field() {
     let error = |json| {
-        let bytes = named::write(&millet_json::Any(json)).unwrap().bytes;
+        let bytes = named::write(&millet_codec::json::Any(json)).unwrap().bytes;
         skipped::read(&bytes, PhantomData::<BTreeMap<String, Vec<Plain>>>).unwrap_err().to_string()
     };
     assert_eq!(error(r#"{"x":["a",{"d":{"a":"9"}}]}"#), "field x[1].d.a: expected a number, found text");

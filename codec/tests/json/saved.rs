@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use millet_json::{load, save};
+use millet_codec::json::{load, save};
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize, de::DeserializeOwned, ser::SerializeStruct as _};
 
@@ -78,7 +78,7 @@ fn floats_are_exact_and_may_be_no_numbers() {
 /// JavaScript and readers of protobuf make an f64 of every number first.
 #[test]
 fn small_floats_are_sent_so_that_a_detour_changes_nothing() {
-    let sent = |n: f32| millet_json::write(&n, millet_json::Form::Sent);
+    let sent = |n: f32| millet_codec::json::write(&n, millet_codec::json::Form::Sent);
     for (n, wanted) in
         [(0.1, "0.1"), (f32::MAX, "3.4028234663852886e+38"), (f32::MIN, "-3.4028234663852886e+38")]
     {

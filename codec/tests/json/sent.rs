@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, collections::BTreeMap, fmt::Debug};
 
-use millet_json::{Form, parse, quote_long_integers, travel, write};
+use millet_codec::json::{Form, parse, quote_long_integers, travel, write};
 use proptest::{
     collection::{btree_map, vec},
     prelude::*,

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 fn agrees(text: &str) -> Result<(), TestCaseError> {
     let theirs = serde_json::from_str::<Value>(text);
-    let ours = millet_json::load::<Value>(text.as_bytes()).map(|l| l.value);
+    let ours = millet_codec::json::load::<Value>(text.as_bytes()).map(|l| l.value);
     match (&theirs, &ours) {
         (Ok(theirs), Ok(ours)) => prop_assert_eq!(theirs, ours, "{}", text),
         (Err(_), Err(_)) => {}
@@ -96,10 +96,13 @@ fn every_character_counts_at_every_place_of_a_text() {
     for (before, behind) in (0..10).flat_map(|before| (0..10).map(move |behind| (before, behind))) {
         for letter in ('\0'..='\u{a2}').chain(['\u{71c}']).filter(|letter| *letter != 'x') {
             let text = format!("{}{letter}{}", "x".repeat(before), "x".repeat(behind));
-            let json = millet_json::save(&text, None).expect("plain").json;
+            let json = millet_codec::json::save(&text, None).expect("plain").json;
             assert_eq!(json, serde_json::to_string(&text).expect("plain"));
             agrees(&format!("\"{text}\"")).unwrap_or_else(|e| panic!("{e}"));
-            assert!(digests.insert(millet_json::known::Known::of(&text).expect("plain").whole), "{text:?}");
+            assert!(
+                digests.insert(millet_codec::json::known::Known::of(&text).expect("plain").whole),
+                "{text:?}"
+            );
         }
     }
 }
@@ -108,7 +111,7 @@ fn every_character_counts_at_every_place_of_a_text() {
 fn typed_integers_are_read_as_serde_json_does() {
     let long = ["9999999999999999999", "18446744073709551615", "18446744073709551616"];
     for text in ["", "0", "00", "01", "10", " 7 ", "-1", "1.5", "1e", "1e-1"].into_iter().chain(long) {
-        assert_eq!(millet_json::parse::<u64>(text).ok(), serde_json::from_str(text).ok(), "{text}");
+        assert_eq!(millet_codec::json::parse::<u64>(text).ok(), serde_json::from_str(text).ok(), "{text}");
     }
 }
 
@@ -120,7 +123,7 @@ fn the_name_of_a_field_is_escaped() {
         #[serde(rename = "size\"")]
         inches: u8,
     }
-    let saved = millet_json::save(&Screen { id: 1, inches: 27 }, None).expect("plain");
+    let saved = millet_codec::json::save(&Screen { id: 1, inches: 27 }, None).expect("plain");
     assert_eq!(saved.json, r#"{"id":1,"size\"":27}"#);
 }
 
@@ -189,7 +192,7 @@ proptest! {
     #[test]
     fn plain_values_are_written_alike(value in values(), at: prop::sample::Index, byte: u8) {
         let json = serde_json::to_string(&value).expect("plain");
-        prop_assert_eq!(&millet_json::write(&value, millet_json::Form::Stored).expect("plain"), &json);
+        prop_assert_eq!(&millet_codec::json::write(&value, millet_codec::json::Form::Stored).expect("plain"), &json);
         agrees(&serde_json::to_string_pretty(&value).expect("plain"))?;
         let mut broken = json.into_bytes();
         let at = at.index(broken.len());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_json::travel::{is_packed, pack, unpack};
+use millet_codec::json::travel::{is_packed, pack, unpack};
 use serde::{Deserialize, Serialize};
 
 /// As generated code has it: what an older node does not send takes its default there.

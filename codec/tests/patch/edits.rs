@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
-use millet_json::Form;
-use millet_patch::{Error, MAX_BYTES, MAX_DEPTH, Value};
+use millet_codec::{
+    json::Form,
+    patch::{Error, MAX_BYTES, MAX_DEPTH, Value},
+};
 use serde_json::{Value as Json, json};
 
-use crate::{patch, random::Random, sent};
+use crate::patch::{patch, random::Random, sent};
 
 /// What JavaScript makes of the text, in a form that tells `-0` from `0`.
 fn as_javascript(json: &str) -> String {
@@ -22,7 +24,7 @@ fn as_javascript(json: &str) -> String {
 }
 
 fn text(value: impl serde::Serialize) -> String {
-    millet_json::write(&value, Form::Sent).expect("has a JSON form")
+    millet_codec::json::write(&value, Form::Sent).expect("has a JSON form")
 }
 
 fn odd_values() -> Vec<String> {
@@ -68,7 +70,7 @@ fn golden_vectors_for_other_languages() {
         .iter()
         .map(|(json, value, patch)| format!("{json}\t{}\t{}\n", hex(value.snapshot()), hex(patch)))
         .collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors.tsv");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/patch/vectors.tsv");
     if std::env::var_os("MILLET_BLESS").is_some() {
         std::fs::write(&path, &lines).unwrap();
     }
@@ -82,7 +84,7 @@ fn typed_values_come_back_exactly() {
     for _ in 0..2000 {
         let bits = random.bits();
         let value = (bits >> random.below(64), f64::from_bits(bits), f32::from_bits(bits as u32), -0.0_f64);
-        let back: (u64, f64, f32, f64) = millet_json::parse(&sent(&value).to_json()).unwrap();
+        let back: (u64, f64, f32, f64) = millet_codec::json::parse(&sent(&value).to_json()).unwrap();
         assert_eq!(format!("{back:?}"), format!("{value:?}"));
     }
     assert_eq!(Value::from_json(r#"{"b":1.0,"a":"\u0041"}"#), Value::from_json(r#"{"a":"A","b":1}"#));

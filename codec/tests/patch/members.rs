@@ -1,9 +1,9 @@
 //! Objects that share members have the snapshots and patches of the same objects as plain values.
 
-use millet_patch::{Changes, Error, MAX_BYTES, Members, Value};
+use millet_codec::patch::{Changes, Error, MAX_BYTES, Members, Value};
 use serde_json::{Map, json};
 
-use crate::{random::Random, sent};
+use crate::patch::{random::Random, sent};
 
 /// Some are equal in their first eight bytes, or would be if those were filled up with zeros.
 const KEYS: [&str; 9] = ["", "\0", "9", "10", "é", "entity 1", "entity 1\0", "entity 10", "entity 11"];

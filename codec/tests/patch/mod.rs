@@ -5,12 +5,11 @@ mod members;
 mod random;
 mod sizes;
 
-use millet_json::Form;
-use millet_patch::Value;
+use millet_codec::{json::Form, patch::Value};
 
 /// The value as clients get it.
 fn sent(value: &impl serde::Serialize) -> Value {
-    Value::from_json(&millet_json::write(value, Form::Sent).expect("has a JSON form"))
+    Value::from_json(&millet_codec::json::write(value, Form::Sent).expect("has a JSON form"))
         .expect("within the limits")
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::{patch, random::Random, sent};
+use crate::patch::{patch, random::Random, sent};
 
 fn bytes<T: serde::Serialize + Clone>(old: &T, edit: impl FnOnce(&mut T)) -> usize {
     let mut new = old.clone();

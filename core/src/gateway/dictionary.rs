@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use millet_core::ErrorKind;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+
+use crate::ErrorKind;
 
 /// All names of a dictionary together.
 pub const DICTIONARY_BYTES: usize = 8 * 1024;

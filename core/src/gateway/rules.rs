@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::Arc};
 
 use serde::Deserialize;
 
-use crate::dictionary::Dictionary;
+use crate::gateway::dictionary::Dictionary;
 
 /// Bytes of `update_hint`, which anybody can draw with a handshake (E32).
 const HINT_BYTES: usize = 256;

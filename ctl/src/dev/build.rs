@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use millet_manifest::Manifest;
+use millet_codec::manifest::Manifest;
 use serde::Deserialize;
 use tokio::{process::Command, time::timeout};
 

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use millet_manifest::Manifest;
+use millet_codec::manifest::Manifest;
 
 use super::at;
 use crate::exit::{Exit, Trouble};

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use millet_manifest::Manifest;
+use millet_codec::manifest::Manifest;
 use syn::{Attribute, Item, ItemImpl, LitStr, Type};
 
 /// A warning for each such grain at the top level of a Rust file. Cargo reports a file that cannot be read.

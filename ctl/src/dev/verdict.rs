@@ -2,7 +2,7 @@
 //!
 //! It is more lenient than the check before a deploy: there is no rollout, and no player has an old client.
 
-use millet_manifest::{Finding, Manifest, Severity, Stage, compare};
+use millet_codec::manifest::{Finding, Manifest, Severity, Stage, compare};
 
 const RESET: &str = "type `reset` to delete the state (or start with --reset)";
 const ACCEPT: &str = "type `accept` to start it anyway (or start with --accept)";

@@ -147,7 +147,9 @@ fn target(line: &str, ty: &str) -> Result<JobTarget, String> {
             (true, false) => Err("the key has quotes or blanks around it".into()),
         };
     }
-    for (name, json) in millet_json::members(line).map_err(|e| e.to_string().replacen("line 1 ", "", 1))? {
+    for (name, json) in
+        millet_codec::json::members(line).map_err(|e| e.to_string().replacen("line 1 ", "", 1))?
+    {
         match name.as_str() {
             "key" if json.bytes().all(|byte| byte.is_ascii_digit()) => target.key = json.into(),
             "key" => target.key = serde_json::from_str(json).map_err(|_| "the key is no text")?,

@@ -13,7 +13,7 @@ use millet::{
     rt::runtime::commit::inbox::Message,
     testing::{Cluster, grain_id, pass},
 };
-use millet_data::{DataError, ImportOptions, Pass, WorkOptions};
+use millet_system_grains::data::{DataError, ImportOptions, Pass, WorkOptions};
 
 use super::hero::DAY;
 
@@ -91,10 +91,14 @@ async fn store(cluster: &Cluster, sent: &[Outgoing]) {
 }
 
 async fn export(cluster: &Cluster) -> String {
-    let (stores, mut lines, mut token) =
-        (millet_data::stores(&cluster.node(0).runtime().detached()), String::new(), String::new());
+    let (stores, mut lines, mut token) = (
+        millet_system_grains::data::stores(&cluster.node(0).runtime().detached()),
+        String::new(),
+        String::new(),
+    );
     loop {
-        let part = millet_data::export_work(&stores, None, "old", &token).await.expect("an answer");
+        let part =
+            millet_system_grains::data::export_work(&stores, None, "old", &token).await.expect("an answer");
         (lines, token) = (lines + &part.lines, part.token);
         if token.is_empty() {
             return lines;
@@ -107,8 +111,14 @@ async fn import(cluster: &Cluster, id: &str, mut lines: &str, which: Pass) -> Re
     let (node, mut token, mut written) = (cluster.node(0).runtime().detached(), String::new(), 0);
     while !lines.is_empty() {
         let options = WorkOptions { pass: which, overwrite: false, rerun: 0 };
-        let done =
-            millet_data::import_work(&node, (lines, &token), id, &|_| Some(KeyKind::Int), options).await?;
+        let done = millet_system_grains::data::import_work(
+            &node,
+            (lines, &token),
+            id,
+            &|_| Some(KeyKind::Int),
+            options,
+        )
+        .await?;
         (lines, token, written) = (&lines[done.taken_bytes..], done.token, written + done.counts.written);
     }
     pass(SWEEP).await;
@@ -206,7 +216,8 @@ async fn an_overdue_reminder_waits_for_the_start_and_bad_work_is_refused_by_line
     }
     // As a released milletctl sends them.
     let (node, options) = (new.node(0).runtime().detached(), ImportOptions::default());
-    let refusal = millet_data::import(&node, (lines, true), "", &|_| Some(KeyKind::Int), options).await;
+    let refusal =
+        millet_system_grains::data::import(&node, (lines, true), "", &|_| Some(KeyKind::Int), options).await;
     assert!(refusal.unwrap_err().to_string().contains("use one of 0.1.2"));
 
     for (which, run_count) in [(Pass::Store, 0), (Pass::Start, 1)] {

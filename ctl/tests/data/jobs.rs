@@ -7,7 +7,7 @@ use millet::{
     core::{CallError, Method},
     testing::{Cluster, Crashes, eventually, grain_id, pass},
 };
-use millet_jobs::{Call, Change, JobRef, JobService, ListPart, Pace, Progress, State};
+use millet_system_grains::jobs::{Call, Change, JobRef, JobService, ListPart, Pace, Progress, State};
 
 use super::hero::{Hero, HeroService, hero};
 
@@ -113,9 +113,15 @@ async fn a_job_waits_for_its_whole_list_and_pauses_itself_after_too_many_failure
 async fn a_job_goes_on_from_its_golden_stored_form() {
     let cluster = Cluster::start(1, hosts).await.unwrap();
     let (node, lines) = (cluster.node(0).runtime().detached(), include_str!("job.jsonl"));
-    millet_data::import(&node, (lines, true), "", &|_| Some(KeyKind::Text), Default::default())
-        .await
-        .unwrap();
+    millet_system_grains::data::import(
+        &node,
+        (lines, true),
+        "",
+        &|_| Some(KeyKind::Text),
+        Default::default(),
+    )
+    .await
+    .unwrap();
     let job = cluster.get::<JobService>(id());
     job.change(Change::Resume, None).await.unwrap();
     assert_eq!((settled(&job).await.total, gold(&cluster).await), (3, vec![1, 7]));

@@ -128,7 +128,7 @@ impl Realm {
         self.nodes[1].get::<KnightService>(8).bill_hero().await.expect("an answer");
         // It has not been imported, so it must not be removed.
         let (old, new) = (grain_id::<HeroService>(1), grain_id::<KnightService>(1).ty);
-        let early = millet_data::remove_renamed(
+        let early = millet_system_grains::data::remove_renamed(
             &self.nodes[1].runtime().detached(),
             &old,
             &new,

@@ -2,7 +2,7 @@
 //!
 //! Connections break and gateways crash, but a player's session and messages must survive both. So a gateway holds only
 //! sockets and caches. The session lives in the grain `millet.User`, and a room's messages in `millet.Room` (both in
-//! `system-grains/players`). Messages have sequence numbers and stay in a bounded replay buffer, so a client can resume at
+//! `system-grains/src/players`). Messages have sequence numbers and stay in a bounded replay buffer, so a client can resume at
 //! any gateway. These promises of docs/guarantees.md are the invariants; the E rules that comments cite keep them:
 //!
 //! - A user has one session for each device class. A login ends the older connection before it is answered (C1).
@@ -32,7 +32,7 @@
 //!
 //! - Pure state machines: [`wire`] (packets and framing), [`link`] (one connection), [`login`] (one user's sessions),
 //!   [`stream`] (numbered messages), [`hub`] (a subscriber's cursor), [`view`] (watched values). The models in
-//!   `testkit/model` check the rules of sessions and streams, and switch each off with `sabotage!` to see it fail.
+//!   `proof/model` check the rules of sessions and streams, and switch each off with `sabotage!` to see it fail.
 //! - Drivers: [`listen`] is the gateway. [`bot`] is a client for tests and load.
 //! - Between nodes: [`protocol`] has the requests of gateways and grains, with `connection_id` and `later`.
 //! - The application's part: [`routes`] (what clients may call), `repeats` (what they may retry), [`middleware`].

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The body of a packet from a client: `packet_too_large`. nano has the same limit.
-pub const PACKET_BYTES: usize = millet_rules::PACKET_BYTES;
+pub const PACKET_BYTES: usize = millet_core::gateway::PACKET_BYTES;
 /// An event as JSON: `TooLarge` for the grain that sends it. With its name it fits into such a packet.
 pub const EVENT_BYTES: usize = 63 * 1024;
 /// An event's binary body: `TooLarge`. As base64 it fits into [`EVENT_BYTES`].
@@ -13,7 +13,7 @@ pub const RECIPIENTS: usize = 1024;
 /// The key of a newest value: `TooLarge`.
 pub const VALUE_KEY_BYTES: usize = 255;
 /// The names in the route dictionary together: the rules are refused. A handshake's answer has them three times.
-pub const DICTIONARY_BYTES: usize = millet_rules::DICTIONARY_BYTES;
+pub const DICTIONARY_BYTES: usize = millet_core::gateway::DICTIONARY_BYTES;
 /// An answer as JSON: `answer_too_large`.
 pub const ANSWER_BYTES: usize = 1024 * 1024;
 /// The HTTP request that opens a WebSocket, cookies included: `bad_handshake`.

@@ -27,7 +27,7 @@ use std::{
     sync::{Arc, atomic::AtomicU64},
 };
 
-use millet_json::quote_long_integers;
+use millet_codec::json::quote_long_integers;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -105,7 +105,7 @@ impl Body {
     /// Why it does not fit the type.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
         serde_json::from_str(&self.0).or_else(|e| {
-            let lenient = e.is_data().then(|| millet_json::parse(&self.0).ok());
+            let lenient = e.is_data().then(|| millet_codec::json::parse(&self.0).ok());
             lenient.flatten().ok_or_else(|| e.to_string())
         })
     }

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 pub const API_BYTES: usize = 256 * 1024 * 1024;
 /// The budget is at most the process's memory limit divided by this.
 pub(crate) const MEMORY_DIVISOR: u64 = 8;
-/// Messages up to this size are bounded by [`API_CALLS`](crate::API_CALLS) alone.
+/// Messages up to this size are bounded by [`API_CALLS`](crate::api::API_CALLS) alone.
 pub(crate) const SMALL_BYTES: usize = 16 * 1024;
 
 /// The retry delay in an `Overloaded` error.

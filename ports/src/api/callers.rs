@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use millet_core::{Call, RequestId};
-use millet_grpc::Authenticated;
+
+use crate::grpc::Authenticated;
 
 /// The entry of the request context with the caller's token: `REQUEST ROLE NAME`.
 pub const TOKEN_ENTRY: &str = "millet.token";

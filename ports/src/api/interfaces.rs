@@ -8,7 +8,7 @@ use millet_core::{
 };
 use prost_reflect::MessageDescriptor;
 
-use crate::{callers::Callers, descriptors::Descriptors, request_id::OnceMethods};
+use crate::api::{callers::Callers, descriptors::Descriptors, request_id::OnceMethods};
 
 /// An interface's generated description is inconsistent: a fault of the build.
 #[derive(Debug, thiserror::Error)]

@@ -3,14 +3,16 @@
 
 use base64::Engine as _;
 use bytes::Bytes;
+use millet_codec::{
+    json::{Copy, Form, parameters::Parameters, travel},
+    stream::{Next, Page},
+};
 use millet_core::{AppError, ErrorKind};
-use millet_json::{Copy, Form, parameters::Parameters, travel};
-use millet_stream::{Next, Page};
 use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions, prost::Message as _};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::interfaces::{Method, Types};
+use crate::api::interfaces::{Method, Types};
 
 impl Method {
     /// Arguments from a JSON object; empty text is an object without fields.
@@ -40,8 +42,11 @@ impl Method {
             _ if self.streams => Err(bad(&"a method that answers with a stream takes only JSON")),
             Types::Protobuf { input, .. } => set_fields_to_json(input, args).map_err(|e| bad(&e)),
             Types::Named(_) => {
-                let read = millet_json::named::reading(args, || {
-                    millet_json::write(&Copy::new(&mut rmp_serde::Deserializer::new(&mut args)), Form::Sent)
+                let read = millet_codec::json::named::reading(args, || {
+                    millet_codec::json::write(
+                        &Copy::new(&mut rmp_serde::Deserializer::new(&mut args)),
+                        Form::Sent,
+                    )
                 });
                 let json = read.flatten().map_err(|e| bad(&e))?;
                 if args.is_empty() { Ok(json) } else { Err(bad(&"bytes follow the MessagePack map")) }
@@ -134,17 +139,17 @@ pub(crate) fn message_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<St
         }
     }
     let message = DynamicMessage::decode(ty.clone(), bytes).map_err(|e| e.to_string())?;
-    millet_json::write(&Whole(message), Form::Sent).map_err(|e| e.to_string())
+    millet_codec::json::write(&Whole(message), Form::Sent).map_err(|e| e.to_string())
 }
 
 fn set_fields_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<String, String> {
     let message = DynamicMessage::decode(ty.clone(), bytes).map_err(|e| e.to_string())?;
-    millet_json::write(&message, Form::Sent).map_err(|e| e.to_string())
+    millet_codec::json::write(&message, Form::Sent).map_err(|e| e.to_string())
 }
 
 fn named_to_json(bytes: &[u8]) -> Result<String, String> {
     let from = &mut rmp_serde::Deserializer::from_read_ref(bytes);
-    millet_json::write(&Copy::new(from), Form::Sent).map_err(|e| e.to_string())
+    millet_codec::json::write(&Copy::new(from), Form::Sent).map_err(|e| e.to_string())
 }
 
 #[cfg(test)]

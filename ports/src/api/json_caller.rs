@@ -5,9 +5,11 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{
     Call, CallError, Caller, Clock, ErrorKind, PlatformError, RequestId, limits, world::Entropy,
 };
-use millet_grpc::timeout;
 
-use crate::{interfaces::Interfaces, json};
+use crate::{
+    api::{interfaces::Interfaces, json},
+    grpc::timeout,
+};
 
 /// A call by name.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millet_core::{AppError, ErrorKind, MethodInfo};
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 
-use crate::{Interfaces, interfaces::Method, json};
+use crate::api::{Interfaces, interfaces::Method, json};
 
 /// Converts one method's arguments from JSON, and its results to JSON.
 #[derive(Debug)]

@@ -18,11 +18,13 @@ use futures::{
     future::{BoxFuture, Either},
 };
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
-use millet_grpc::frame::{awaits_continue, discard};
 use tonic::{Code, body::Body};
 use tower::{Layer, Service};
 
-use crate::headers::HOW;
+use crate::{
+    api::headers::HOW,
+    grpc::frame::{awaits_continue, discard},
+};
 
 /// Marks a request whose body is the bare message, without a gRPC prefix. The response body is bare too. An error
 /// response has a gRPC status in its headers, and may have the complete error in its extensions.

@@ -6,11 +6,13 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, header::CONTENT_TYPE, request::Parts};
 use http_body_util::Full;
 use millet_core::limits::API_MESSAGE_BYTES;
-use millet_grpc::frame::{Answer, Unread, names_encoding, read_one, read_unframed};
 use millet_proto::status::{Told, WHOLE, to_message};
 use tonic::body::Body;
 
-use crate::{byte_budget::Reservation, headers::Form, post::Unframed};
+use crate::{
+    api::{byte_budget::Reservation, headers::Form, post::Unframed},
+    grpc::frame::{Answer, Unread, names_encoding, read_one, read_unframed},
+};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {

@@ -7,10 +7,12 @@ use millet_core::{
     ErrorKind, MethodId, RequestId,
     marks::{Marks, OnceMark},
 };
-use millet_grpc::Authenticated;
 use sha2::{Digest as _, Sha256};
 
-use crate::headers::{IDEMPOTENCY_KEY, REQUEST};
+use crate::{
+    api::headers::{IDEMPOTENCY_KEY, REQUEST},
+    grpc::Authenticated,
+};
 
 /// The longest `Idempotency-Key`, without its quotes.
 const KEY_BYTES: usize = 255;
@@ -121,7 +123,7 @@ mod tests {
     const SEVEN: (&str, &str) = (REQUEST, "00000000000000000000000000000007");
 
     fn read(ids: Ids, caller: u8, headers: &[(&str, &str)]) -> Result<Option<RequestId>, ErrorKind> {
-        let principal = millet_grpc::Principal([caller; 32]);
+        let principal = crate::grpc::Principal([caller; 32]);
         let caller = Authenticated { principal, name: String::new(), role: "call" };
         let request = http::Request::post("/shop.Till/pay").extension(caller);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));

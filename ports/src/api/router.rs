@@ -1,9 +1,11 @@
 //! Everything a server mounts on its API listener.
 
-use millet_grpc::{Health, Repair, add_reflection};
 use tonic::service::Routes;
 
-use crate::{Api, InterfaceError};
+use crate::{
+    api::{Api, InterfaceError},
+    grpc::{Health, Repair, add_reflection},
+};
 
 /// Routes to the dynamic service, health and, if `reflection` is set, reflection, all behind a [`Repair`]. Health
 /// reports NOT_SERVING until [`Health::set_serving`].

@@ -25,23 +25,25 @@ use millet_core::{
     wait::yield_once,
     world::Entropy,
 };
-use millet_grpc::{
-    Authenticated,
-    frame::{Unread, awaits_continue, discard},
-    timeout,
-};
 use millet_proto::status::{Told, tell, to_status};
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, body::Body};
 
 use crate::{
-    byte_budget::{API_BYTES, MEMORY_DIVISOR, Reservation, overloaded},
-    headers::{Form, HOW, KEY, KEY_BIN},
-    interfaces::{CodeOf, Interface, Interfaces, KeyOf, Method, Types},
-    json,
-    protocol::Protocol,
-    streaming::{Ends, Opened, Streams},
-    validate,
+    api::{
+        byte_budget::{API_BYTES, MEMORY_DIVISOR, Reservation, overloaded},
+        headers::{Form, HOW, KEY, KEY_BIN},
+        interfaces::{CodeOf, Interface, Interfaces, KeyOf, Method, Types},
+        json,
+        protocol::Protocol,
+        streaming::{Ends, Opened, Streams},
+        validate,
+    },
+    grpc::{
+        Authenticated,
+        frame::{Unread, awaits_continue, discard},
+        timeout,
+    },
 };
 
 /// The most calls in flight on one API listener; more are `Overloaded`. Each costs a few KiB beside its message.

@@ -1,8 +1,8 @@
 //! The encoded arguments of a stored call as JSON, for operators.
 
-use millet_json::{Copy, Form};
+use millet_codec::json::{Copy, Form};
 
-use crate::{
+use crate::api::{
     interfaces::{Interfaces, Types},
     json::message_to_json,
 };
@@ -15,7 +15,8 @@ impl Interfaces {
         {
             return message_to_json(input, args).ok();
         }
-        let json = millet_json::write(&Copy::new(&mut rmp_serde::Deserializer::new(&mut args)), Form::Sent);
+        let json =
+            millet_codec::json::write(&Copy::new(&mut rmp_serde::Deserializer::new(&mut args)), Form::Sent);
         json.ok().filter(|json| args.is_empty() && json.starts_with(['{', '[']))
     }
 }

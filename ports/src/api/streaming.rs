@@ -18,19 +18,21 @@ use futures::{
 use http::{HeaderMap, HeaderValue, Response, header::CONTENT_TYPE};
 use http_body::Frame;
 use http_body_util::StreamBody;
+use millet_codec::stream::{Page, Reader};
 use millet_core::{
     AppError, Call, CallError, Caller, Clock, ErrorKind, PlatformError, RequestId, limits, world::Entropy,
 };
-use millet_grpc::timeout;
 use millet_proto::status::fit;
-use millet_stream::{Page, Reader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Status, body::Body};
 
 use crate::{
-    byte_budget::{API_BYTES, SMALL_BYTES, overloaded},
-    headers::Form,
-    interfaces::Method,
+    api::{
+        byte_budget::{API_BYTES, SMALL_BYTES, overloaded},
+        headers::Form,
+        interfaces::Method,
+    },
+    grpc::timeout,
 };
 
 /// The most open streams on one API listener; more are `Overloaded`.
@@ -47,7 +49,7 @@ pub(crate) struct Streams {
     pub(crate) ends: OnceLock<Ends>,
 }
 
-/// See [`Api::ending_streams`](crate::Api::ending_streams).
+/// See [`Api::ending_streams`](crate::api::Api::ending_streams).
 pub(crate) struct Ends {
     pub(crate) closing: Shared<BoxFuture<'static, ()>>,
     pub(crate) is_shut_out: Box<dyn Fn(&HeaderMap) -> bool + Send + Sync>,

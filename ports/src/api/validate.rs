@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     fn message() -> MessageDescriptor {
-        crate::json::tests::arena().get_message_by_name("arena.StrikeRequest").expect("in the set")
+        crate::api::json::tests::arena().get_message_by_name("arena.StrikeRequest").expect("in the set")
     }
     fn refused(bytes: &[u8]) -> String {
         check(&message(), bytes).expect_err("malformed").to_string()
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn agrees_with_prost_on_mutations_of_a_good_message() {
         use prost::Message as _;
-        let good = crate::json::tests::strike_bytes();
+        let good = crate::api::json::tests::strike_bytes();
         let ty = message();
         assert_eq!(check(&ty, &good), Ok(()));
         let (mut good_ones, mut bad_ones) = (0, 0);

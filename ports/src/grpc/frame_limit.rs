@@ -19,7 +19,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use crate::{
+use crate::grpc::{
     connection_limit::{Seat, Seats},
     goaway_filter::GoawayFilter,
     http2::{CONTINUATION, DATA, FLAG_1, HEADER, HEADERS, PING, SETTINGS},

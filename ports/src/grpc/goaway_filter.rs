@@ -4,7 +4,7 @@
 //! streams then, and safely retry them elsewhere. But h2 treats a WINDOW_UPDATE for such a stream as a connection
 //! error, which fails every call. The filter gives that frame an unknown type, which h2 ignores.
 
-use crate::http2::{FLAG_1, HEADER, HEADERS, PING, WINDOW_UPDATE};
+use crate::grpc::http2::{FLAG_1, HEADER, HEADERS, PING, WINDOW_UPDATE};
 
 /// An unassigned frame type.
 const UNKNOWN: u8 = 0xff;
@@ -62,7 +62,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::{Calm, Rejects, preface::PREFACE};
+    use crate::grpc::{Calm, Rejects, preface::PREFACE};
 
     fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
         let length = u8::try_from(payload.len()).expect("small");

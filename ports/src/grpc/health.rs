@@ -16,7 +16,7 @@ use tonic_health::pb::{
     health_server::{Health as Service, HealthServer},
 };
 
-use crate::standard_services::Questions;
+use crate::grpc::standard_services::Questions;
 
 /// Whether each name serves.
 type Names = BTreeMap<String, bool>;

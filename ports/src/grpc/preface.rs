@@ -16,7 +16,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use crate::rejects::{Reject, Rejects};
+use crate::grpc::rejects::{Reject, Rejects};
 
 /// How long a new connection may be silent before its first complete HTTP/2 preface.
 pub const FIRST_BYTES: Duration = Duration::from_secs(5);

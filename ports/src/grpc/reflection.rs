@@ -24,7 +24,7 @@ use tonic_reflection::pb::v1::{
 };
 use tower::Service;
 
-use crate::standard_services::Questions;
+use crate::grpc::standard_services::Questions;
 
 /// A descriptor set cannot be decoded.
 pub type Unreadable = prost::DecodeError;

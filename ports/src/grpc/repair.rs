@@ -19,7 +19,7 @@ use millet_core::{CallError, ErrorKind, limits};
 use millet_proto::status::{fit, to_status};
 use tonic::{Code, Status};
 
-use crate::{frame::discard_request, standard_services::replace, timeout};
+use crate::grpc::{frame::discard_request, standard_services::replace, timeout};
 
 /// The layer. One per listener: it numbers the panics it has seen.
 #[derive(Clone, Debug)]

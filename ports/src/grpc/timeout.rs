@@ -55,7 +55,7 @@ pub fn for_call(caller: Duration) -> Duration {
     caller - (caller / 10).min(Duration::from_millis(10))
 }
 
-/// When [`crate::Repair`] answers if nothing else did: between the call's deadline and the caller's.
+/// When [`crate::grpc::Repair`] answers if nothing else did: between the call's deadline and the caller's.
 pub fn for_answer(caller: Duration) -> Duration {
     caller - (caller / 20).min(Duration::from_millis(2))
 }

@@ -22,7 +22,6 @@ use hyper_util::{
     server::conn::auto::Builder,
 };
 use millet_core::limits;
-use millet_grpc::{Calm, FIRST_BYTES, Opening, Prompt, Seats};
 use millet_world::{Accepted, Incoming, Listener};
 use tokio::{sync::oneshot, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -30,6 +29,7 @@ use tonic::{body::Body, transport::server::Connected as _};
 use tower::{Service, ServiceExt as _};
 
 use super::{Port, Speaks, linger::Lingering, protocol};
+use crate::grpc::{Calm, FIRST_BYTES, Opening, Prompt, Seats};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 

@@ -22,15 +22,18 @@ use std::{
 };
 
 pub use connections::{serve_accepted, serve_service};
-pub use millet_config::ports::Speaks;
-use millet_config::ports::{Connections, PortId};
-use millet_grpc::{Reject, Rejects, Repair, Repaired, Seats};
-use millet_world::{Accepted, Listener, Net};
+pub use millet_world::config::ports::Speaks;
+use millet_world::{
+    Accepted, Listener, Net,
+    config::ports::{Connections, PortId},
+};
 pub use protocol::ADMIN_STREAMS;
 pub use routers::{Inner, inner_server, serve, serve_as, serve_connections, server};
 pub use signs::{Signs, pulse};
 use tonic::service::Routes;
 use tower::Layer as _;
+
+use crate::grpc::{Reject, Rejects, Repair, Repaired, Seats};
 
 /// A call without a default deadline: its duration grows with the snapshot, and its sender has a limit.
 #[doc(hidden)]

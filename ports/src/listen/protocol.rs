@@ -7,10 +7,10 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
     server::conn::auto,
 };
-use millet_grpc::{CONTROL_FRAMES, FIRST_BYTES, HTTP1_HEAD};
 use millet_world::net;
 
 use super::Speaks;
+use crate::grpc::{CONTROL_FRAMES, FIRST_BYTES, HTTP1_HEAD};
 
 /// Streams one connection may have open: half-open ones cost memory.
 pub(super) const STREAMS: u32 = 1024;

@@ -4,7 +4,6 @@
 use std::{future::ready, io, time::Duration};
 
 use futures::{Stream, TryStreamExt as _};
-use millet_grpc::Repair;
 use millet_world::{Accepted, Incoming, Listener, dial::reason, net};
 use tonic::{
     body::Body,
@@ -17,6 +16,7 @@ use tower::{
 };
 
 use super::{Port, Speaks, connections::guarded, inner_repair, protocol::STREAMS, seats};
+use crate::grpc::Repair;
 
 /// The layers of [`inner_server`].
 pub type Inner = Stack<Repair, Identity>;

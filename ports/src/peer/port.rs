@@ -4,8 +4,6 @@
 use std::{io, sync::Arc};
 
 use futures::StreamExt as _;
-use millet_grpc::FIRST_BYTES;
-use millet_listen::Port;
 use millet_world::{Accepted, Incoming, Listener};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -15,6 +13,7 @@ use super::{
     Transport,
     framed::{LENGTH, PREFACE},
 };
+use crate::{grpc::FIRST_BYTES, listen::Port};
 
 /// The backlog of each kind of connection. While turns block the grains' threads, every peer may redial all its lanes.
 const WAITING: usize = 1024;

@@ -5,9 +5,11 @@
 
 use std::{iter, net::SocketAddr, sync::Arc, time::Duration};
 
-use millet_config::{Config, NodeSettings, SecuritySettings, ports::PortId};
 use millet_core::Clock;
-use millet_world::{Net, World};
+use millet_world::{
+    Net, World,
+    config::{Config, NodeSettings, SecuritySettings, ports::PortId},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{Bearer, Denied, SecurityError, host};
@@ -63,7 +65,7 @@ impl Security {
     pub fn check_peers(&self, node: &NodeSettings) -> Result<(), SecurityError> {
         let members = node.members.iter().map(|addr| ("node.members", addr));
         let all = members.chain([("node.peer_advertise", &node.peer_advertise)]);
-        all_empty(all.filter(|(_, addr)| !millet_client::is_loopback(host(addr))))
+        all_empty(all.filter(|(_, addr)| !millet_core::address::is_loopback(host(addr))))
     }
 
     pub fn net_at(&self, _: PortId, world: &World) -> Arc<dyn Net> {
@@ -120,7 +122,7 @@ impl Tokens {
     pub(crate) fn identify(
         &self,
         _: Option<&[u8]>,
-    ) -> Result<(crate::grant::Holder, millet_grpc::Principal), Denied> {
+    ) -> Result<(crate::security::grant::Holder, crate::grpc::Principal), Denied> {
         match *self {}
     }
 }

@@ -15,11 +15,13 @@ use futures::{
 };
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION};
 use millet_core::{CallError, ErrorKind};
-use millet_grpc::{Authenticated, Principal};
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
-use crate::{Bearer, Current, Denied, Tokens, grant::Holder};
+use crate::{
+    grpc::{Authenticated, Principal},
+    security::{Bearer, Current, Denied, Tokens, grant::Holder},
+};
 
 /// The path prefix of the health service.
 pub const HEALTH: &str = "/grpc.health.v1.Health/";
@@ -114,7 +116,7 @@ fn status_with(kind: ErrorKind, text: &str) -> Status {
 /// Discards a refused request and answers with `status`.
 #[doc(hidden)]
 pub async fn turned_away<E>(request: Request<Body>, status: Status) -> Result<Response<Body>, E> {
-    millet_grpc::discard_request(request).await;
+    crate::grpc::discard_request(request).await;
     Ok(status.into_http())
 }
 

@@ -109,7 +109,7 @@ mod tests {
     use millet_world::{OsClock, OsEntropy};
 
     use super::*;
-    use crate::identity::Identity;
+    use crate::security::identity::Identity;
 
     #[test]
     fn nodes_that_start_at_once_share_one_authority_that_only_they_can_read() {

@@ -1,4 +1,4 @@
-//! The private decoders of tokens and keys, for `testkit/fuzz`.
+//! The private decoders of tokens and keys, for `proof/fuzz`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use millet_core::{BootTime, Clock};
 use millet_edge::link::Tokens as _;
 
-use crate::{
+use crate::security::{
     causes::Causes,
     client_tokens::ClientTokens,
     jwt::{Signed, Wanted},

@@ -2,7 +2,7 @@
 //!
 //! Programs match on [`Role`] without a wildcard, so the roles `push`, `metrics` and `support` are no variants of it.
 
-use crate::{Bearer, Denied, Level, Role};
+use crate::security::{Bearer, Denied, Level, Role};
 
 /// The paths of the role `push` begin with this.
 const PUSH: &str = "millet.Push/";

@@ -2,8 +2,8 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use millet_config::ports::{ByPort, PortId, Trust};
 use millet_core::{Clock, text};
+use millet_world::config::ports::{ByPort, PortId, Trust};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
     ServerConfig, SignatureScheme,

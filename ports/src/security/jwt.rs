@@ -188,7 +188,7 @@ mod tests {
     use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 
     use super::*;
-    use crate::Role;
+    use crate::security::Role;
 
     const NOW: u64 = 1_700_000_000;
 

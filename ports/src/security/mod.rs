@@ -15,7 +15,7 @@
 //! - `causes`: why a token was refused, for the log.
 //! - `watched`: files that are reloaded when they change.
 //!
-//! Roles and levels are in `config/src/rights.rs`, which every build of a node has.
+//! Roles and levels are in `world/src/config/rights.rs`, which every build of a node has.
 
 #![cfg_attr(not(feature = "tls"), allow(unused, reason = "only the parts that are left out use it"))]
 
@@ -75,7 +75,7 @@ mod watched;
 
 use std::{fmt, net::SocketAddr, time::Duration};
 
-pub use millet_config::{
+pub use millet_world::config::{
     ports::Door,
     rights::{Bearer, Denied, Level, Role},
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millet_config::ports::PortId;
+use millet_world::config::ports::PortId;
 use rustls::ServerConfig;
 
 use super::{

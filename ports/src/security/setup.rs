@@ -8,12 +8,14 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use millet_config::{
-    Config, NodeSettings, SecuritySettings,
-    ports::{ByPort, PortId, Trust},
-};
 use millet_core::{Clock, world::Disk};
-use millet_world::{Net, World};
+use millet_world::{
+    Net, World,
+    config::{
+        Config, NodeSettings, SecuritySettings,
+        ports::{ByPort, PortId, Trust},
+    },
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -278,7 +280,8 @@ impl Security {
     pub fn check_peers(&self, node: &NodeSettings) -> Result<(), SecurityError> {
         let own = (!node.peer_advertise.is_empty()).then_some(("node.peer_advertise", &node.peer_advertise));
         let others = node.members.iter().map(|addr| ("node.members", addr));
-        let beyond = own.into_iter().chain(others).find(|(_, addr)| !millet_client::is_loopback(host(addr)));
+        let beyond =
+            own.into_iter().chain(others).find(|(_, addr)| !millet_core::address::is_loopback(host(addr)));
         match beyond {
             Some((key, addr)) if self.identity.is_none() && !self.allow_plaintext => {
                 Err(SecurityError::Plaintext { key, addr: addr.clone() })

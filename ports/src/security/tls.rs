@@ -15,10 +15,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_config::ports::PortId;
 use millet_core::{BoxFuture, world::Spawner};
-use millet_grpc::FIRST_BYTES;
-use millet_world::{Listener, Net, Stream, os, writes_to_stream};
+use millet_world::{Listener, Net, Stream, config::ports::PortId, os, writes_to_stream};
 use rustls::pki_types::ServerName;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf},
@@ -32,6 +30,7 @@ use super::{
     port_certificate::PortCertificate,
     reasons::{Refusals, dialled},
 };
+use crate::grpc::FIRST_BYTES;
 
 /// Per listener. At the limit, a new connection evicts the longest idle handshake or waits in the accept queue. Each
 /// costs a socket, a task and up to about 20 KiB. The limit is high so that a few clients cannot block a port.
@@ -387,7 +386,7 @@ mod tests {
     use millet_world::World;
 
     use super::*;
-    use crate::{Current, dev_ca, identity::Identity};
+    use crate::security::{Current, dev_ca, identity::Identity};
 
     #[tokio::test]
     async fn the_first_record_is_joined_unless_it_is_long_or_invalid() {

@@ -4,7 +4,6 @@ use std::{collections::HashMap, sync::Arc};
 
 use aws_lc_rs::{constant_time::verify_slices_are_equal, digest};
 use millet_core::{Clock, text};
-use millet_grpc::Principal;
 
 use super::{
     Bearer, Denied, SecurityError,
@@ -13,6 +12,7 @@ use super::{
     keys::Keys,
     watched::Part,
 };
+use crate::grpc::Principal;
 
 /// Tokens in the list: each call is compared with all of them, which takes 10 microseconds at this many.
 const MOST_TOKENS: usize = 1024;
@@ -151,7 +151,7 @@ mod tests {
     use millet_world::OsClock;
 
     use super::*;
-    use crate::Role;
+    use crate::security::Role;
 
     fn tokens(text: &str) -> Result<Tokens, String> {
         let part = Part { key: "tokens_file", path: "tokens".into(), bytes: text.as_bytes().to_vec() };
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn who_only_looks_calls_nothing_and_who_operates_may() {
-        use crate::Level::{Destroy, None, Operate, View};
+        use crate::security::Level::{Destroy, None, Operate, View};
         let rights = [Role::Call, Role::View, Role::Operate, Role::Destroy].map(|r| (r.calls(), r.level()));
         assert_eq!(rights, [(true, None), (false, View), (true, Operate), (true, Destroy)]);
     }

@@ -15,7 +15,7 @@ use quinn::{
 };
 use rustls::{crypto::aws_lc_rs, version::TLS13};
 
-use crate::{certificate::Certificate, congestion, handshakes};
+use crate::webtransport::{certificate::Certificate, congestion, handshakes};
 
 /// Bytes of a client's streams that the gateway has not read. Then the client waits.
 const RECEIVE_BYTES: u32 = 64 * 1024;

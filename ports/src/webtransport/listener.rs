@@ -13,17 +13,19 @@ use std::{
 
 use millet_core::world::Spawner;
 use millet_edge::{Reason, limits, listen::Gateway};
-use millet_listen::Port;
 use millet_world::{Accepted, World};
 use quinn::{Connecting, Endpoint, Incoming};
 use tokio::{sync::Semaphore, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    certificate::{Certificate, CurrentTls, Weekly},
-    endpoint,
-    handshakes::{Handshakes, Permit},
-    session::{self, Opened},
+    listen::Port,
+    webtransport::{
+        certificate::{Certificate, CurrentTls, Weekly},
+        endpoint,
+        handshakes::{Handshakes, Permit},
+        session::{self, Opened},
+    },
 };
 
 /// How often a closing port looks whether its connections have ended.

@@ -12,7 +12,7 @@ use tokio::{
 };
 use web_transport_proto::{ConnectRequest, ConnectResponse, Frame, Settings, VarInt};
 
-use crate::socket::{SessionDatagrams, SessionStream};
+use crate::webtransport::socket::{SessionDatagrams, SessionStream};
 
 /// RFC 9114, section 8.1.
 const H3_NO_ERROR: u32 = 0x100;

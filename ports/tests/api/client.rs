@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use crate::common::{Gateway, text};
 use bytes::Bytes;
 use millet_client::Client;
 use millet_core::{
     AppError, CallError, ErrorKind, GrainId, GrainType, KeyKind, Method, MethodId, MethodInfo, Outcome,
     PlatformError, Ran, Refusal, Service,
 };
+
+use crate::api::common::{Gateway, text};
 
 const SOON: Duration = Duration::from_secs(5);
 

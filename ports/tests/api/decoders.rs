@@ -3,16 +3,19 @@
 
 use std::{sync::Arc, time::Instant};
 
-use crate::common;
-use crate::common::{Counting, DUEL, ECHO, Fake, RANK, TestClock};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use http::{HeaderValue, Request};
 use http_body_util::Full;
 use millet_core::{CallError, ErrorKind, limits};
-use millet_gateway::{Api, Interfaces, JsonCall, JsonCaller};
+use millet_ports::api::{Api, Interfaces, JsonCall, JsonCaller};
 use proptest::prelude::*;
 use tower::Service as _;
+
+use crate::api::{
+    common,
+    common::{Counting, DUEL, ECHO, Fake, RANK, TestClock},
+};
 
 fn api(fake: &Arc<Fake>) -> Api {
     let interfaces = Arc::new(Interfaces::new([DUEL, ECHO, RANK]).expect("good interfaces"));

@@ -3,10 +3,11 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
-use crate::common::{Answer, Gateway, framed, raw};
 use bytes::Bytes;
 use millet_core::{Key, MethodId, RequestId, limits};
 use tonic::Code;
+
+use crate::api::common::{Answer, Gateway, framed, raw};
 
 const STRIKE: &str = "/arena.Duel/Strike";
 const SAY: &str = "/arena.Echo/Say";

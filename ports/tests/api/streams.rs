@@ -1,5 +1,5 @@
 //! The limits of streams. The grain is an echo, so a request's message is the page that it gets. Streams of real grains
-//! are tested in `stub-gen/contracts`.
+//! are tested in `compat/contracts`.
 
 use std::{
     sync::Arc,
@@ -9,12 +9,12 @@ use std::{
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
-use millet_gateway::{API_STREAMS, Api, Interfaces};
-use millet_stream::Page;
+use millet_codec::stream::Page;
+use millet_ports::api::{API_STREAMS, Api, Interfaces};
 use tonic::{Status, body::Body};
 use tower::Service as _;
 
-use crate::common::{Counting, Fake, RANK, TestClock, framed};
+use crate::api::common::{Counting, Fake, RANK, TestClock, framed};
 
 fn api(grain: Arc<Fake>) -> Api {
     let mut interfaces = Interfaces::new([RANK]).expect("a good interface");

@@ -7,12 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::common::{Counting, ECHO, TestClock};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_client::codec;
 use millet_core::{BoxFuture, Call, Caller, KeyKind, MethodId, MethodInfo, Outcome, ServiceInfo};
-use millet_gateway::{Interfaces, JsonCall, JsonCaller};
+use millet_ports::api::{Interfaces, JsonCall, JsonCaller};
 use proptest::prelude::*;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, Kind, MapKey, Value,
@@ -23,6 +22,8 @@ use prost_reflect::{
     },
 };
 use serde::{Deserialize, Serialize};
+
+use crate::api::common::{Counting, ECHO, TestClock};
 
 const ODD: ServiceInfo = ServiceInfo {
     name: "test.Odd",
@@ -252,9 +253,9 @@ proptest! {
         let bytes = codec::encode_named(&Args { value: &odd }, "test").expect("small");
         same(&codec::decode_named::<Wire>(&bytes, "test").expect("readable").value.expect("there"), &odd)?;
 
-        let json = millet_json::write(&odd, millet_json::Form::Sent).expect("has a form");
+        let json = millet_codec::json::write(&odd, millet_codec::json::Form::Sent).expect("has a form");
         let answer = call("test.Odd", "same", &format!("{{\"value\":{json}}}")).map_err(TestCaseError::fail)?;
-        same(&millet_json::parse(&answer).expect("readable"), &odd)?;
+        same(&millet_codec::json::parse(&answer).expect("readable"), &odd)?;
         // And what was answered can be sent.
         let again = call("test.Odd", "same", &format!("{{\"value\":{answer}}}"));
         prop_assert_eq!(again.as_ref(), Ok(&answer));
@@ -290,7 +291,7 @@ proptest! {
             };
             sent.set_field(&field, value);
         }
-        let json = millet_json::write(&sent, millet_json::Form::Sent).expect("has a form");
+        let json = millet_codec::json::write(&sent, millet_codec::json::Form::Sent).expect("has a form");
         let answer = call("odd.Every", "Same", &json).map_err(TestCaseError::fail)?;
         let read = DynamicMessage::deserialize(ty, &mut serde_json::Deserializer::from_str(&answer));
         prop_assert_eq!(read.expect("readable").encode_to_vec(), sent.encode_to_vec(), "{}", answer);

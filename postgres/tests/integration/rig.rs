@@ -179,7 +179,7 @@ pub fn store_by_name(server: &Server) -> (Arc<PostgresStore>, impl Fn(&Server) +
 
 /// A server with the schema that the release 6bfb1ff8 has written, as that of the cluster "one".
 pub fn released_server() -> Option<Server> {
-    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testkit/released/6bfb1ff8-kit.tar.xz");
+    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/released/6bfb1ff8-kit.tar.xz");
     let server = Server::start()?;
     let Ok(dump) = said(Command::new("tar").args(["-xJOf", ARCHIVE, "kit/postgres.sql"])) else {
         skip("a test of the released schema", "tar and xz");

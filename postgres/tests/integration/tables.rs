@@ -16,7 +16,7 @@ async fn p3_bytes_are_kept_and_the_manuals_query_survives_every_value() {
     let store = store(&server.url());
     store.connect().await.unwrap();
     let blocks =
-        include_str!("../../../../docs/postgres.md").split("```sql\n").filter_map(|it| it.split_once("```"));
+        include_str!("../../../docs/postgres.md").split("```sql\n").filter_map(|it| it.split_once("```"));
     let blocks: Vec<_> = blocks.map(|it| it.0).filter(|sql| sql.contains("'gold'")).collect();
     let [query, index] = blocks[..] else { panic!("{blocks:?}") };
     server.sql(index);

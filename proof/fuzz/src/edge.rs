@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use millet_gateway::{Calm, Prompt, Rejects};
+use millet_ports::api::{Calm, Prompt, Rejects};
 use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
 
 use crate::bytes::Input;

@@ -15,7 +15,7 @@ use millet_core::{
     AppError, BootTime, BoxFuture, Call, CallError, Caller, Clock, KeyKind, MethodId, MethodInfo, Outcome,
     ServiceInfo, limits, world::Entropy,
 };
-use millet_gateway::{Api, Interfaces, JsonCall, JsonCaller};
+use millet_ports::api::{Api, Interfaces, JsonCall, JsonCaller};
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use tower::Service as _;
 

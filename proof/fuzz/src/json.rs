@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_json::{Form, parse, quote_long_integers, travel, write};
+use millet_codec::json::{Form, parse, quote_long_integers, travel, write};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 #[derive(Serialize, Deserialize, Debug)]

@@ -38,7 +38,7 @@ pub struct Target {
 const PER_BYTE: usize = 512;
 const MIB: usize = 1 << 20;
 
-/// Every target, in the order of `testkit/README.md`.
+/// Every target, in the order of `proof/README.md`.
 pub const TARGETS: &[Target] = &[
     Target { name: "wire", decode: wire::run, seeds: wire::seeds, memory: MIB },
     Target { name: "edge", decode: edge::run, seeds: edge::seeds, memory: MIB },

@@ -1,6 +1,6 @@
 //! Snapshots and patches of views. What is accepted is JSON, and a difference leads from one value to the other.
 
-use millet_patch::Value;
+use millet_codec::patch::Value;
 
 use crate::bytes::{Input, piece};
 
@@ -19,7 +19,7 @@ pub(crate) fn run(input: &[u8]) {
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let vectors = include_str!("../../../core/patch/tests/vectors.tsv");
+    let vectors = include_str!("../../../codec/tests/patch/vectors.tsv");
     let texts = Vec::from_iter(vectors.lines().filter_map(|line| line.split('\t').next()));
     let both = |pair: &[&str]| {
         let [old, new] = [pair[0], pair[1]].map(|json| Value::from_json(json).expect("a vector"));

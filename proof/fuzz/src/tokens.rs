@@ -1,6 +1,6 @@
 //! JSON web tokens of players and operators, and the files and key sets that verify them.
 
-use millet_security::fuzzing::{KEY_FILE, accepts, sign};
+use millet_ports::security::fuzzing::{KEY_FILE, accepts, sign};
 
 use crate::bytes::{Input, piece};
 

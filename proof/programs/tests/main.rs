@@ -1,4 +1,4 @@
-//! A test that writes programs (testkit/README.md, "Generated programs"). It uses only the public API.
+//! A test that writes programs (proof/README.md, "Generated programs"). It uses only the public API.
 //!
 //! `generate` or `contest` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
 //! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small.

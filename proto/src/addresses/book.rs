@@ -13,9 +13,10 @@ use std::{
     },
 };
 
-use millet_proto::wire;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+
+use crate::wire;
 
 /// The most names kept, more than a cluster has nodes. The least recently updated name is evicted first.
 const NAMES: usize = 16_384;

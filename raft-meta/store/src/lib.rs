@@ -23,14 +23,15 @@
 //! - `log`: the Raft log on `core::world::Disk`.
 //! - `identity`: the identity and the lock of a data directory.
 //! - `history`: recent events for operators; not replicated.
-//!
-//! Grain state is in `stores/built-in`, whose modules are re-exported here.
+//! - `state`: the `state` group's machine, which is the built-in store of grain state. It writes to an `engine`.
+//! - `group`: what a Raft group needs of the deterministic machine that it replicates.
 
+pub mod engine;
+pub mod group;
 pub mod history;
 pub mod identity;
 pub mod leader;
 pub mod log;
 pub mod machine;
 pub mod meta_group;
-
-pub use millet_state::{engine, group, state};
+pub mod state;

@@ -4,10 +4,10 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{Revision, model::WatchEvent};
-use millet_state::group::{Applied, ApplyEntry, GroupMachine, SnapshotSource};
 use parking_lot::RwLock;
 
 use crate::{
+    group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
     history::{CommandSummary, Notes, Record},
     machine::{Command, Machine, snapshot::Picture},
 };

@@ -1,4 +1,4 @@
-//! The storage proof (testkit/README.md): crashes at every write, kills, power cuts, full and failing disks,
+//! The storage proof (proof/README.md): crashes at every write, kills, power cuts, full and failing disks,
 //! flipped bits and torn tails, for the log, both engines and a whole member. Each suite has a control
 //! that it must catch.
 //!

@@ -1,4 +1,4 @@
-//! What the crate `millet-views` needs of an activation: the requests of gateways, and news of its exclusive turns.
+//! What `system-grains/src/views` needs of an activation: the requests of gateways, and news of its exclusive turns.
 //!
 //! The news may come before a turn's commit. It carries no data: a view is read by an ordinary call, whose answer waits
 //! for the commit and passes the exit check.

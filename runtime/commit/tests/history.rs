@@ -13,7 +13,7 @@ use millet::{
     testing::{Cluster, StoreFault, Writes, eventually, grain_id, pass},
 };
 use millet_commit::history::SLOT;
-use millet_data::{
+use millet_system_grains::data::{
     DataError, HistoryOf,
     history::{Filter, ListedChange, Point, Point::*, RestoreOptions},
 };
@@ -415,10 +415,12 @@ async fn h1_an_import_that_fills_a_table_in_several_commits_is_undone() {
     let line = |rest: String| format!(r#"{{"type":"test.Script","key":"1","table":"paged",{rest}}}"#) + "\n";
     let [first, second] = [0, 1].map(|key| line(format!(r#""row":[{key}],"value":1"#)));
     let (node, mut token) = (stage.node().runtime().detached(), String::new());
-    let options = millet_data::ImportOptions { overwrite: true, ..Default::default() };
+    let options = millet_system_grains::data::ImportOptions { overwrite: true, ..Default::default() };
     for lines in [(&*first, false), (&(second + &line(r#""rows":2"#.into())), true)] {
-        token =
-            millet_data::import(&node, lines, &token, &|_| Some(KeyKind::Int), options).await.unwrap().token;
+        token = millet_system_grains::data::import(&node, lines, &token, &|_| Some(KeyKind::Int), options)
+            .await
+            .unwrap()
+            .token;
     }
     assert_eq!(stage.methods(1).await, ["plain", "(import)", "(import)"]);
     stage.history(1).restore(Before(2), RestoreOptions::default()).await.unwrap();

@@ -5,14 +5,16 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use millet_collections::{table, table::Address};
 use millet_core::Key;
 use parking_lot::{Mutex, MutexGuard};
 use prefetch_index::prefetch_index;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Activation;
-use crate::unwind::caught_now;
+use crate::{
+    collections::{table, table::Address},
+    unwind::caught_now,
+};
 
 /// The number of parts, each with its own lock. A sweep visits a few at a time.
 pub(crate) const PARTS: usize = 256;

@@ -9,7 +9,6 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
-use millet_collections::slab::{Slab, SlabKey};
 use millet_commit::Commits;
 use millet_core::{BootTime, ErrorKind, SessionId};
 use millet_directory::HandedTo;
@@ -24,6 +23,7 @@ use super::{
 use crate::{
     EndReason,
     calling::{message::Message, receipt::Receipt},
+    collections::slab::{Slab, SlabKey},
     time::rate::LateTicks,
     unwind::Panic,
 };

@@ -1,7 +1,7 @@
 //! The types of a state or table, which `create` notes for the program's manifest.
 
+use millet_codec::manifest::{Shape, Tracer};
 use millet_core::store::KeyPart;
-use millet_manifest::{Shape, Tracer};
 
 use crate::{RowKey, RowValue};
 

@@ -15,7 +15,7 @@ impl PackedMemory {
     /// # Errors
     /// The value could not be read back as it is.
     pub fn put<T: Serialize + DeserializeOwned>(&mut self, name: &str, value: &T) -> Result<(), String> {
-        let saved = millet_json::save(value, None).map_err(|e| format!("{name}: {e}"))?;
+        let saved = millet_codec::json::save(value, None).map_err(|e| format!("{name}: {e}"))?;
         self.0.insert(name.to_owned(), saved.json);
         Ok(())
     }
@@ -25,7 +25,7 @@ impl PackedMemory {
     /// # Errors
     /// The value does not fit `T`.
     pub fn get<T: Serialize + DeserializeOwned>(&self, name: &str) -> Result<Option<T>, String> {
-        let load = |json: &String| millet_json::load(json.as_bytes()).map(|loaded| loaded.value);
+        let load = |json: &String| millet_codec::json::load(json.as_bytes()).map(|loaded| loaded.value);
         self.0.get(name).map(load).transpose().map_err(|e| format!("{name}: {e}"))
     }
 }

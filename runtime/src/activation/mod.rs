@@ -52,8 +52,6 @@ use any_grain::AnyGrain;
 use cold::{Cold, EndGuard, Leftovers};
 use flags::Flags;
 use host::Host;
-use millet_collections::mailbox;
-use millet_collections::slab::SlabKey;
 pub(crate) use millet_commit::fields::slots;
 use millet_core::{
     BoxFuture, Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner,
@@ -63,9 +61,12 @@ use once_cell::sync::OnceCell;
 use parking_lot::Mutex;
 use phase::{Event, Illegal, Phase};
 
-use crate::calling::{
-    header::Header,
-    message::{FirstPoll, Message},
+use crate::{
+    calling::{
+        header::Header,
+        message::{FirstPoll, Message},
+    },
+    collections::{mailbox, slab::SlabKey},
 };
 
 /// How an activation's runs start. `turns` implements it, and this folder imports nothing from there.

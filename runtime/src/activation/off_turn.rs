@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
-use millet_collections::slab::SlabKey;
 use millet_commit::transaction::Scope;
 use millet_core::BootTime;
 use serde::{Deserialize, Serialize};
@@ -21,6 +20,7 @@ use super::{
 };
 use crate::{
     calling::message::FirstPoll,
+    collections::slab::SlabKey,
     tasks::RunGroup,
     time::{
         driver::{Timed, What},

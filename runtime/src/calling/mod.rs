@@ -39,10 +39,10 @@ pub(crate) mod wire_reply;
 
 use bytes::Bytes;
 use millet_core::{ErrorKind, Method, MethodId, MethodInfo, PlatformError, Service, marks::Fingerprint};
-
-use crate::GrainRef;
 use reply::Reply;
 use wire_reply::WireReply;
+
+use crate::GrainRef;
 
 /// A service that this process can host: its mailbox carries `Msg`, a plain enum with one variant per
 /// method, each holding the arguments and a [`Reply`]. Arguments above 128 bytes are boxed.
@@ -53,7 +53,7 @@ pub trait Hosted: Service {
     type Ref: From<GrainRef<Self>> + Clone + Send + Sync + 'static;
     /// The types of a Rust-first interface's methods, in the order of [`Service::METHODS`].
     #[doc(hidden)]
-    const SIGNATURES: &'static [millet_manifest::signature::Signature] = &[];
+    const SIGNATURES: &'static [millet_codec::manifest::signature::Signature] = &[];
 
     /// Builds a message from wire form. On failure the reply handle comes back beside the error, so
     /// that the caller gets an answer.

@@ -53,11 +53,6 @@ impl<T> Table<T> {
         self.len
     }
 
-    /// Whether it has no value.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// All values, in no order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.buckets.iter().flat_map(|bucket| bucket.values.iter().flatten())

@@ -2,9 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use millet_collections::slab::SlabKey;
-
-use crate::{activation::Activation, time::rate::LateTicks};
+use crate::{activation::Activation, collections::slab::SlabKey, time::rate::LateTicks};
 
 /// A timer of an activation. Dropping the handle leaves it running; it ends with the activation. In a
 /// transaction, changes of a timer take effect with the commit.

@@ -1,4 +1,4 @@
-//! What the crate `millet-data` needs of a grain: the calls of a reserved method, its declared states, and a job that
+//! What `system-grains/src/data` needs of a grain: the calls of a reserved method, its declared states, and a job that
 //! runs between two activations.
 
 use std::{any::TypeId, sync::Arc, time::Duration};

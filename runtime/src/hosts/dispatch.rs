@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millet_codec::json::named::skipped;
 use millet_commit::{Active, Retry};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, Outcome,
     PlatformError, limits,
 };
 use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
-use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
 use super::{commits, data};

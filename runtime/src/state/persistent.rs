@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_codec::json::Kept;
 use millet_commit::fields::{
     Rows,
     field::{Digest, Field, Mode, StateOrTable},
@@ -17,7 +18,6 @@ use millet_commit::fields::{
     stored::{RowValue, Storable},
 };
 use millet_core::store::Version;
-use millet_json::Kept;
 
 /// A named state of a grain. Dereferences to `T`; a mutable dereference marks it as changed. It is not written if its JSON
 /// is what the store has. The states that a turn saves are stored together or not at all (G8).

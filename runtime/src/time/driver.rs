@@ -5,12 +5,14 @@ use std::{
     time::Duration,
 };
 
-use millet_collections::{slab::SlabKey, wheel::Wheel};
 use millet_core::{BootTime, Clock, wait::yield_once, world::Spawner};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::tasks::RunGroup;
+use crate::{
+    collections::{slab::SlabKey, wheel::Wheel},
+    tasks::RunGroup,
+};
 
 const TICK_NS: u64 = 1_000_000;
 /// The task looks at the clock at least this often: a machine may have slept.

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::hooks::{End, Turn, run::HookedTurn};
 use futures::TryFutureExt as _;
-use millet_commit::fields::{Owner as _, field::Visitor};
-use millet_commit::{Cause, Finished, Lent, Try};
+use millet_codec::json::named::skipped;
+use millet_commit::{
+    Cause, Finished, Lent, Try,
+    fields::{Owner as _, field::Visitor},
+};
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError, marks::OnceMark};
-use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
 use super::{
@@ -27,6 +28,7 @@ use crate::{
         header::{Header, Trail},
         wire_reply::unanswered,
     },
+    hooks::{End, Turn, run::HookedTurn},
     state::{fields, save_policy},
     unwind::{caught, caught_now},
 };

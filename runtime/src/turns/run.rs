@@ -34,7 +34,6 @@ use std::{
     task::{Context, Waker},
 };
 
-use millet_collections::slab::SlabKey;
 use millet_core::{BootTime, BoxFuture, RequestId, limits, wait::yield_once, world::Spawner};
 
 use super::{
@@ -59,6 +58,7 @@ use crate::{
         message::{FirstPoll, IntoBox, Message},
     },
     checks::turn_outlives_caller,
+    collections::slab::SlabKey,
     lifecycle::{
         end, start,
         start::{Created, Progress},

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use millet_collections::slab::SlabKey;
 use millet_core::{BootTime, BoxFuture};
 
 use super::{
@@ -21,6 +20,7 @@ use crate::{
     },
     calling::header::Header,
     checks::LeaseStatus,
+    collections::slab::SlabKey,
     state::{save_policy, show},
     unwind::caught,
 };

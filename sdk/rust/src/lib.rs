@@ -5,7 +5,6 @@
 //! platform said so or the request surely never left this process; all else is `Unknown`.
 
 mod client;
-pub mod codec;
 mod dial;
 mod endpoint;
 mod failure;
@@ -18,5 +17,7 @@ mod wire;
 pub use client::Client;
 pub use dial::BadAddress;
 pub use endpoint::{is_loopback, wants_tls};
+#[doc(inline)]
+pub use millet_codec::calls as codec;
 pub use options::Options;
 pub use tls::Tls;

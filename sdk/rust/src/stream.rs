@@ -1,7 +1,7 @@
 //! Methods that answer with a stream (docs/streams.md): what grains return, and how a [`Client`] reads it.
 
+pub use millet_codec::stream::{News, Next, Page, Reader, Streaming};
 use millet_core::{Key, limits};
-pub use millet_stream::{News, Next, Page, Reader, Streaming};
 
 use crate::client::Client;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use millet_client::codec::{self, Wire};
-use millet_json::{Any, named::skipped, travel};
+use millet_codec::json::{Any, named::skipped, travel};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-// The console of ports/admin in Chromium, against real nodes. SCREENSHOTS names a folder for pictures.
+// The console of admin in Chromium, against real nodes. SCREENSHOTS names a folder for pictures.
 
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { once } from "node:events";

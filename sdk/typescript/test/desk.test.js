@@ -180,7 +180,7 @@ test("the role support is refused everything else", async (t) => {
   await shows(page.locator("h1"), "No such view");
   deepEqual(await page.locator("#nav a").allTextContents(), ["Support desk"]);
 
-  const types = readFileSync("../../ports/admin/page/admin.d.ts", "utf8");
+  const types = readFileSync("../../admin/page/admin.d.ts", "utf8");
   const methods = types.match(/\w+(?=: \[)/g);
   ok(methods.includes("DrainNode") && methods.includes("GetState"));
   for (const method of methods) match((await (await post("sue", method)).json()).message, /not authenticated/, method);

@@ -1,4 +1,4 @@
-// The reader of snapshots and patches, on the vectors that core/patch has written.
+// The reader of snapshots and patches, on the vectors that codec/src/patch has written.
 
 import { deepEqual, equal, ok, throws } from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -8,7 +8,7 @@ import { buildSync } from "esbuild";
 const [{ text }] = buildSync({ entryPoints: ["src/patch.ts"], bundle: true, format: "esm", write: false }).outputFiles;
 const { applyPatch } = await import(`data:text/javascript,${encodeURIComponent(text)}`);
 const hex = (digits) => Buffer.from(digits, "hex");
-const vectors = readFileSync("../../core/patch/tests/vectors.tsv", "utf8")
+const vectors = readFileSync("../../codec/tests/patch/vectors.tsv", "utf8")
   .trimEnd()
   .split("\n")
   .map((line) => line.split("\t"))

@@ -51,7 +51,7 @@ describe("views", { concurrency: 6 }, () => {
   test("through odd values, random edits and broken connections, a view equals the method's result", async (t) => {
     const net = await network(t, node);
     const { view, errors } = await watcher(t, "editor", net.url);
-    const lines = readFileSync("../../core/patch/tests/vectors.tsv", "utf8").split("\n").slice(0, 48);
+    const lines = readFileSync("../../codec/tests/patch/vectors.tsv", "utf8").split("\n").slice(0, 48);
     for (const [n, json] of ["[18446744073709551615]", ...lines.map((line) => line.split("\t")[0])].entries()) {
       if (n % 20 === 19) net.cut();
       await shows(view, await friend.grain(Till, "editor").show({ json }));

@@ -2,9 +2,11 @@
 //!
 //! The port writes it into the request context, to which outside callers and clients can add nothing of this name.
 
-use millet_gateway::{TOKEN_ENTRY, token_in};
+use millet_ports::{
+    api::{TOKEN_ENTRY, token_in},
+    security::{Bearer, Role},
+};
 use millet_runtime::{Ctx, Grain};
-use millet_security::{Bearer, Role};
 
 /// Tells a grain who calls.
 pub trait CallerCtx {

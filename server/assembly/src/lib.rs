@@ -16,22 +16,22 @@ pub mod testing;
 pub use adapters::json::JsonCaller;
 #[cfg(feature = "cluster")]
 pub use millet_admin::metrics;
-#[doc(inline)]
-pub use millet_config as config;
 pub use millet_directory::Directory;
 pub use millet_edge as edge;
 #[doc(inline)]
+pub use millet_ports::security;
+#[doc(inline)]
 pub use millet_runtime::hooks;
 #[doc(inline)]
-pub use millet_security as security;
-#[doc(inline)]
 pub use millet_world as world;
+#[doc(inline)]
+pub use millet_world::config;
 pub use node::{ConsolePage, DataFile, Figures, Memory, Node, NodeBuilder, StartError, Stats};
 pub use system_grains::*;
 
 /// What a build stores and serves, and what breaks between two builds.
 pub mod manifest {
-    pub use millet_manifest::{Finding, Manifest, ManifestError, Report, Severity, Stage, compare};
+    pub use millet_codec::manifest::{Finding, Manifest, ManifestError, Report, Severity, Stage, compare};
 
     #[cfg(feature = "cluster")]
     pub use crate::deploys::live::{CheckError, CheckOptions};
@@ -89,7 +89,7 @@ pub mod prelude {
 
 /// The part of `millet::rt` that needs a node.
 pub mod rt {
-    pub use millet_gateway::JsonMessage;
+    pub use millet_ports::api::JsonMessage;
     pub use millet_runtime as runtime;
     pub use millet_runtime::{
         Create, Ctx, Grain, GrainRef,

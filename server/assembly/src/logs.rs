@@ -7,8 +7,7 @@ use std::{
     io::IsTerminal as _,
 };
 
-use millet_config::Config;
-use millet_world::World;
+use millet_world::{World, config::Config};
 #[cfg(feature = "otlp")]
 use tracing_subscriber::filter::{LevelFilter, filter_fn};
 use tracing_subscriber::{
@@ -19,29 +18,45 @@ use tracing_subscriber::{
 /// is under way when a member stops as an error. A member whose Raft fails says so itself.
 const DEFAULT: &str = "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
-/// Public paths that a filter may name, each with the log target of the code that it re-exports.
-const TARGETS: [(&str, &str); 21] = [
+/// Public paths and released packages that a filter may name, each with the log target of its code.
+const TARGETS: &[(&str, &str)] = &[
     ("millet::adapters", "millet_assembly::adapters"),
-    ("millet::adapters::access", "millet_security::access"),
+    ("millet::adapters::access", "millet_ports::security::access"),
     ("millet::adapters::admin", "millet_admin::service"),
     ("millet::adapters::http", "millet_admin::http"),
-    ("millet::adapters::listen", "millet_listen"),
-    ("millet::adapters::peer", "millet_peer"),
-    ("millet::config", "millet_config"),
+    ("millet::adapters::listen", "millet_ports::listen"),
+    ("millet::adapters::peer", "millet_ports::peer"),
+    ("millet::config", "millet_world::config"),
     ("millet::launcher", "millet_assembly::launcher"),
     ("millet::logs", "millet_assembly::logs"),
     ("millet::metrics", "millet_admin::metrics"),
     ("millet::node", "millet_assembly::node"),
-    ("millet::security", "millet_security"),
+    ("millet::security", "millet_ports::security"),
     ("millet::world", "millet_world"),
-    ("millet_gateway", "millet_grpc"),
+    ("millet_config", "millet_world::config"),
+    ("millet_counters", "millet_system_grains::counters"),
+    ("millet_data", "millet_system_grains::data"),
+    ("millet_edge_grains", "millet_system_grains::players"),
+    ("millet_gateway", "millet_ports::api"),
+    ("millet_gateway", "millet_ports::grpc"),
+    ("millet_grpc", "millet_ports::grpc"),
     ("millet_hooks", "millet_runtime::hooks"),
     ("millet_inboxes", "millet_commit::sweeps"),
+    ("millet_jobs", "millet_system_grains::jobs"),
+    ("millet_listen", "millet_ports::listen"),
     ("millet_metrics", "millet_runtime::metrics"),
+    ("millet_outbox", "millet_system_grains::outbox"),
+    ("millet_peer", "millet_ports::peer"),
+    ("millet_push", "millet_system_grains::push"),
+    ("millet_reminders", "millet_system_grains::reminders"),
     ("millet_runtime::state", "millet_commit::fields"),
-    ("millet_store::engine", "millet_state::engine"),
-    ("millet_store::state", "millet_state::state"),
+    ("millet_security", "millet_ports::security"),
+    ("millet_state::engine", "millet_store::engine"),
+    ("millet_state::state", "millet_store::state"),
     ("millet_table", "millet_commit::fields"),
+    ("millet_topics", "millet_system_grains::topics"),
+    ("millet_views", "millet_system_grains::views"),
+    ("millet_webtransport", "millet_ports::webtransport"),
 ];
 
 type Boxed = Box<dyn Layer<Registry> + Send + Sync>;
@@ -197,9 +212,21 @@ mod tests {
     fn a_filter_may_name_code_by_its_public_path() {
         let filter = with_targets("warn,millet::adapters::peer=debug,millet::adapters=off").into();
         with(vec![lines("text", io::sink, false, filter)], || {
-            assert!(tracing::enabled!(target: "millet_peer::lane", tracing::Level::DEBUG));
-            assert!(!tracing::enabled!(target: "millet_listen", tracing::Level::WARN));
+            assert!(tracing::enabled!(target: "millet_ports::peer::lane", tracing::Level::DEBUG));
+            assert!(!tracing::enabled!(target: "millet_ports::listen", tracing::Level::WARN));
             assert!(tracing::enabled!(target: "millet_world", tracing::Level::WARN));
+        });
+    }
+
+    #[test]
+    fn a_filter_may_name_code_by_its_released_package() {
+        let filter = with_targets("warn,millet_reminders::page=debug,millet_state=off").into();
+        with(vec![lines("text", io::sink, false, filter)], || {
+            assert!(
+                tracing::enabled!(target: "millet_system_grains::reminders::page", tracing::Level::DEBUG)
+            );
+            assert!(!tracing::enabled!(target: "millet_system_grains::topics", tracing::Level::DEBUG));
+            assert!(!tracing::enabled!(target: "millet_store::engine::redb", tracing::Level::WARN));
         });
     }
 

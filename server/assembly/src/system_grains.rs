@@ -1,6 +1,6 @@
 //! How programs reach the crates in `system-grains/`: a method that hosts each, its module in `millet`, and its traits
 //! in the prelude. Users and rooms also come with the role `gateway`, so `node::hosting` installs them.
-//! Erasure and expiry stand on reminders, so `stores/data` is reached here too.
+//! Erasure and expiry stand on reminders, so `system-grains/src/data` is reached here too.
 
 use millet_core::Service;
 
@@ -10,34 +10,35 @@ impl NodeBuilder {
     /// Hosts the table of reminders; `ctx.reminder(name)` needs a node that does.
     #[must_use]
     pub fn reminders(self) -> Self {
-        self.install("reminders", millet_reminders::install)
+        self.install("reminders", millet_system_grains::reminders::install)
     }
 
     /// Hosts named counters and sequences of ids, and lets this node use them.
     #[must_use]
     pub fn counters(self) -> Self {
-        self.resource(millet_counters::Blocks::default()).install("counters", millet_counters::install)
+        self.resource(millet_system_grains::counters::Blocks::default())
+            .install("counters", millet_system_grains::counters::install)
     }
 
     /// Hosts the outboxes of confirmed pushes, and lets this node's grains and clients use them.
     #[must_use]
     pub fn confirmed_pushes(self) -> Self {
-        self.resource(millet_outbox::Installed)
-            .install("outbox", millet_outbox::install)
+        self.resource(millet_system_grains::outbox::Installed)
+            .install("outbox", millet_system_grains::outbox::install)
             .offer::<confirmed::OutboxService>()
     }
 
     /// Hosts the list of banned addresses, and makes this node's gateway obey it.
     #[must_use]
     pub fn address_bans(self) -> Self {
-        self.install("bans", millet_edge_grains::install_bans)
+        self.install("bans", millet_system_grains::players::install_bans)
     }
 
     /// Offers `millet.Push` on the port `api`, by which a back office pushes to users and rooms, and hosts its jobs.
     #[must_use]
     pub fn push_api(self) -> Self {
         self.clients()
-            .install("push", millet_push::install)
+            .install("push", millet_system_grains::push::install)
             .route::<push::Send>()
             .route::<push::Status>()
             .route::<push::Pause>()
@@ -51,10 +52,10 @@ impl NodeBuilder {
     /// If two have the same name.
     #[must_use]
     pub fn topics(self, topics: &[&dyn topics::AnyTopic]) -> Self {
-        let registry = millet_topics::Registry::new(topics);
+        let registry = millet_system_grains::topics::Registry::new(topics);
         self.resource(registry.clone())
-            .resource(millet_topics::on_drop(registry))
-            .install("topics", millet_topics::install)
+            .resource(millet_system_grains::topics::on_drop(registry))
+            .install("topics", millet_system_grains::topics::install)
             .offer::<topics::outside::PartitionService>()
             .offer::<topics::outside::PublisherService>()
     }
@@ -69,7 +70,7 @@ impl topics::Topics for Node {
 /// Stored messages that each subscriber or reader goes through at its own pace.
 pub mod topics {
     pub use millet_runtime::commit::history::{Cause as ChangeCause, ChangeTopic, GrainChange, ValueChange};
-    pub use millet_topics::{
+    pub use millet_system_grains::topics::{
         AnyTopic, Batch, Message, Position, Start, Status, Topic, TopicCtx, TopicHandle, Topics, TurnTopic,
         outside,
     };
@@ -83,7 +84,7 @@ impl counters::CounterCtx for crate::Node {
 
 /// Named counters, and sequences of small ids.
 pub mod counters {
-    pub use millet_counters::{CounterCtx, IdSequence, NamedCounter, Overflow};
+    pub use millet_system_grains::counters::{CounterCtx, IdSequence, NamedCounter, Overflow};
 }
 
 impl Node {
@@ -100,7 +101,9 @@ impl Node {
 
 /// Stored data without its grains, erasure and expiry.
 pub mod data {
-    pub use millet_data::{DataCtx, DataError, ErasedGrain, RowPages, StatePages, StoredGrains};
+    pub use millet_system_grains::data::{
+        DataCtx, DataError, ErasedGrain, RowPages, StatePages, StoredGrains,
+    };
 }
 
 /// The users and rooms of the client edge, as grains and programs see them.
@@ -114,23 +117,23 @@ pub mod clients {
         },
         protocol::EVERYBODY,
     };
-    pub use millet_edge_grains::{
+    pub use millet_runtime::Grains;
+    pub use millet_system_grains::players::{
         AddressBans, BadPosition, Client, ClientCtx, Grid, LaterReply, Parts, RoomHandle, RoomOptions,
         RoomSender, RoomStatus, SessionStatus, UserHandle, UserStatus,
     };
-    pub use millet_runtime::Grains;
 }
 
 /// Events that are stored until a client of their user has handled them.
 pub mod confirmed {
-    pub use millet_outbox::{
+    pub use millet_system_grains::outbox::{
         Confirmed, ConfirmedPush, DEFAULT_EXPIRY, IntoConfirmed, OutboxService, OutboxStatus, is_full,
     };
 }
 
 /// The interface `millet.Push`, for a back office in Rust.
 pub mod push {
-    pub use millet_push::{
+    pub use millet_system_grains::push::{
         Audience, Cancel, CancelArgs, Pause, PauseArgs, Problem, Progress, PushRef, PushService, Resume,
         ResumeArgs, Send, SendArgs, State, Status, StatusArgs,
     };
@@ -138,7 +141,9 @@ pub mod push {
 
 /// Calls that are stored, and made when they are due.
 pub mod reminders {
-    pub use millet_reminders::{Missed, RemindCtx, Reminded, Reminder, ReminderInfo, Schedule};
+    pub use millet_system_grains::reminders::{
+        Missed, RemindCtx, Reminded, Reminder, ReminderInfo, Schedule,
+    };
 }
 
 /// A further trait here could make a method of a released program's own trait ambiguous.

@@ -21,14 +21,13 @@ use std::{
 
 pub use crashes::{CrashFailure, Crashes, Trial};
 pub use fault::{CrashAt, StoreFault, Writes, grain_id};
-use millet_config::Config;
 use millet_core::{
     callee::{Addressable, IntoKey},
     store::StateStore,
 };
 pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
-use millet_world::{World, in_process, in_process::RuntimeClock};
+use millet_world::{World, config::Config, in_process, in_process::RuntimeClock};
 use player::Gateways;
 pub use player::{Player, WatchedView};
 use random::{Seeded, SplitMix};

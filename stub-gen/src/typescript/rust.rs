@@ -1,4 +1,4 @@
-//! The routes and events of Rust sources, as serde's derives and `millet_json::Form::Sent` have them.
+//! The routes and events of Rust sources, as serde's derives and `millet_codec::json::Form::Sent` have them.
 //! A type whose JSON does not follow from the sources is `unknown`, with a warning.
 
 use quote::ToTokens as _;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{CallError, ErrorKind, PlatformError, limits};
 use millet_runtime::{Ctx, Grain, Runtime};
 
-use crate::{
+use crate::counters::{
     blocks::Blocks,
     bucket::{
         BucketRef, BucketService, Overflow,

@@ -3,13 +3,15 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use millet_core::{GrainType, Key, KeyKind, Service as _, store::StateStore};
-use millet_reminders::PageService;
 
 use crate::{
-    error::DataError,
-    export::export,
-    stores::{DEFAULT, Stores},
-    work::export::export_work,
+    data::{
+        error::DataError,
+        export::export,
+        stores::{DEFAULT, Stores},
+        work::export::export_work,
+    },
+    reminders::PageService,
 };
 
 /// A copy of a cluster's store `default`.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
-use crate::{line, stores::Place};
+use crate::data::{line, stores::Place};
 
 /// The differences that are described of one grain.
 const ITEMS: usize = 200;
@@ -106,7 +106,7 @@ fn paired_parts<'a>(old: &'a str, new: &'a str) -> Option<Vec<Pair<'a>>> {
     }
     let mut pairs = BTreeMap::<_, [_; 2]>::new();
     for (side, json) in [old, new].into_iter().enumerate() {
-        for (name, value) in millet_json::members(json).ok()? {
+        for (name, value) in millet_codec::json::members(json).ok()? {
             pairs.entry(format!(".{name}")).or_default()[side] = Some(value);
         }
     }

@@ -3,7 +3,7 @@
 use millet_core::store::{self, Change, Commit, Part, StoreError, TableHeader, remove_rows};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::data::{
     expiry,
     stores::{DEFAULT, Held, Place, Stores},
 };

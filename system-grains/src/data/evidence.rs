@@ -8,7 +8,7 @@ use millet_core::{
 };
 use millet_runtime::commit::inbox::Message;
 
-use crate::{
+use crate::data::{
     DataError, Stores,
     line::{self, Item, KeyKinds},
     table::TableReader,

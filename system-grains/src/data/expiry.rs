@@ -5,7 +5,7 @@ use bytes::Bytes;
 use millet_core::store::{StateStore, StoreError, Stored};
 use serde::{Deserialize, Serialize};
 
-use crate::{error::DataError, stores::Held};
+use crate::data::{error::DataError, stores::Held};
 
 /// The name of the state in the default store, and of the reminder.
 pub(crate) const NAME: &str = "millet.expiry";

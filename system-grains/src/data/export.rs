@@ -5,7 +5,7 @@ use std::ops::Bound;
 use millet_core::{GrainId, GrainType, Key, limits, store::Scan};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::data::{
     error::DataError,
     line::{self, Item},
     list,

@@ -11,7 +11,7 @@ use millet_core::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::stores::{DEFAULT, Place};
+use crate::data::stores::{DEFAULT, Place};
 
 /// Many readers of JSON round numbers from here on.
 const ROUNDED: u64 = 1 << 53;
@@ -51,7 +51,7 @@ fn value_field(value: &[u8]) -> String {
     let comes_back = |text: &&str| {
         let object = format!(r#"{{"":{text}}}"#);
         !text.contains(['\n', '\r'])
-            && matches!(millet_json::members(&object).as_deref(), Ok([(_, read)]) if read == text)
+            && matches!(millet_codec::json::members(&object).as_deref(), Ok([(_, read)]) if read == text)
     };
     match std::str::from_utf8(value).ok().filter(comes_back) {
         Some(text) => format!(r#""value":{text}"#),
@@ -112,7 +112,7 @@ pub(crate) struct Fields<'a>(Vec<(String, &'a str)>);
 
 impl<'a> Fields<'a> {
     pub(crate) fn of(line: &'a str) -> Result<Self, String> {
-        millet_json::members(line).map(Self).map_err(|e| {
+        millet_codec::json::members(line).map(Self).map_err(|e| {
             format!("{}; write one whole JSON object in each line", e.to_string().replacen("line 1 ", "", 1))
         })
     }

@@ -7,7 +7,7 @@ use millet_core::{
     store::{INBOX_SLOT, Scan, Stored},
 };
 
-use crate::{
+use crate::data::{
     error::DataError,
     stores::{HISTORY, Place, RECEIPTS, Stores},
     token,

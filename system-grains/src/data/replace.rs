@@ -9,7 +9,7 @@ use millet_core::{
     store::{Change, Commit, Part, RowChange, RowRange, Stored, TableHeader, Token, Version, remove_rows},
 };
 
-use crate::{
+use crate::data::{
     difference::Changed,
     error::DataError,
     stores::{Held, Place, Store, Stores},

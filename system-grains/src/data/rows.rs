@@ -6,7 +6,7 @@ use millet_core::{
     store::{RowRange, StateStore, TableHeader},
 };
 
-use crate::{
+use crate::data::{
     error::DataError,
     line::{self, Item},
     stores::{HISTORY, Place, Stores},

@@ -8,7 +8,7 @@ use millet_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::error::DataError;
+use crate::data::error::DataError;
 
 pub(crate) const DEFAULT: &str = "default";
 

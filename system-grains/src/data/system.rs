@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millet_core::GrainType;
 use millet_edge::login::Records;
 
-use crate::stores::Place;
+use crate::data::stores::Place;
 
 /// What an export does with a state that it does not copy.
 #[derive(Clone, Copy, PartialEq, Eq)]

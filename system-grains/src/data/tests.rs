@@ -16,7 +16,7 @@ use millet_core::{
 };
 use millet_directory::NodeCall;
 
-use crate::{
+use crate::data::{
     DataError, ImportOptions, Stores,
     erase::{erase, probe, remove_void_tables},
     expiry::{self, Expiry},

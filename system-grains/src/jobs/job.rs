@@ -14,7 +14,7 @@ use millet_core::{CallError, ErrorKind, GrainId, PlatformError, limits};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, PagedTable, Persistent};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::jobs::{
     calls::{self, Fate, Run},
     plan::{BATCH, Call, Change, Cursor, Pace, Plan, Progress, State},
 };
@@ -218,8 +218,8 @@ impl Job {
             return Ok((rows.into_iter().map(|(key, (_, args))| (key, args)).collect(), end));
         }
         let after = after.map(|key| call.grain(key)).transpose()?.map(|grain| grain.key);
-        let stores = millet_data::stores(&ctx.detached());
-        let (keys, end) = millet_data::keys_after(&stores, &call.ty, after, count.max(SCAN_KEYS)).await?;
+        let stores = crate::data::stores(&ctx.detached());
+        let (keys, end) = crate::data::keys_after(&stores, &call.ty, after, count.max(SCAN_KEYS)).await?;
         Ok((keys.iter().map(|key| (key.to_string(), None)).collect(), end.map(|key| key.to_string())))
     }
 

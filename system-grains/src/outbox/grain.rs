@@ -11,15 +11,17 @@ use std::{
 
 use millet_core::{PlatformError, sabotage, wait::Backoff};
 use millet_edge::stream::Message;
-use millet_edge_grains::MissedPushes;
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, Table};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Confirmed, OutboxStatus,
-    head::{CALL_BOUND, Head, Missed, SEND_BOUND},
-    hint,
-    push::millis,
+    outbox::{
+        Confirmed, OutboxStatus,
+        head::{CALL_BOUND, Head, Missed, SEND_BOUND},
+        hint,
+        push::millis,
+    },
+    players::MissedPushes,
 };
 
 /// As many as `millet.User` has.
@@ -230,7 +232,7 @@ impl Outbox {
                 batch.push(Fetched {
                     id: id.clone(),
                     event: message.name().into(),
-                    json: millet_json::quote_long_integers(message.json()).into(),
+                    json: millet_codec::json::quote_long_integers(message.json()).into(),
                 });
             }
         }

@@ -4,10 +4,12 @@ use millet_core::{
     BoxFuture, CallError, ErrorKind, GrainId, GrainType, Method, PlatformError, Service as _,
     envelope::no_context,
 };
-use millet_edge_grains::UserHandle;
 use millet_runtime::{Ctx, Grain};
 
-use crate::{Installed, IntoConfirmed, OutboxService, OutboxStatus, head::as_refusal, outbox::outbox};
+use crate::{
+    outbox::{Installed, IntoConfirmed, OutboxService, OutboxStatus, grain::outbox, head::as_refusal},
+    players::UserHandle,
+};
 
 /// A longer id of a push is `BadArgument`.
 const ID_BYTES: usize = 255;
@@ -19,15 +21,15 @@ pub trait ConfirmedPush {
     /// Nothing answers a send. If 4,096 pushes or 4 MiB wait already, the push is dropped, and the user's client is told.
     ///
     /// # Errors
-    /// Those of a send and of [`Confirmed::new`](crate::Confirmed::new). `BadKey` for an id that no user can have.
+    /// Those of a send and of [`Confirmed::new`](crate::outbox::Confirmed::new). `BadKey` for an id that no user can have.
     /// `BadArgument` on a node that was built without `.confirmed_pushes()`.
     fn push_confirmed<G: Grain>(&self, ctx: &Ctx<G>, event: impl IntoConfirmed) -> Result<(), PlatformError>;
 
     /// Stores a push by a call. For 24 hours, a repeat with the same user and `id` stores nothing twice.
     ///
     /// # Errors
-    /// Those of a call and of [`Confirmed::new`](crate::Confirmed::new). `Overloaded` beyond 1,024 waiting pushes or
-    /// 1 MiB; see [`is_full`](crate::is_full). `BadArgument` for an id that is empty, over 255 bytes, or another push's.
+    /// Those of a call and of [`Confirmed::new`](crate::outbox::Confirmed::new). `Overloaded` beyond 1,024 waiting pushes or
+    /// 1 MiB; see [`is_full`](crate::outbox::is_full). `BadArgument` for an id that is empty, over 255 bytes, or another push's.
     ///
     /// Cancel safety: the push may be stored or not.
     fn push_confirmed_once(

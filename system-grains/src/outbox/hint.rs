@@ -7,8 +7,9 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::future::join_all;
 use millet_core::{ErrorKind, GrainId, PlatformError, SessionId, envelope::no_context};
 use millet_edge::protocol::{Hint, Request as _};
-use millet_edge_grains::UserHandle;
 use millet_runtime::Detached;
+
+use crate::players::UserHandle;
 
 /// How long a turn of the outbox waits for its hint.
 const WAIT: Duration = Duration::from_millis(500);

@@ -10,7 +10,7 @@ mod sender;
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
 use futures::future::{join_all, try_join_all};
-use millet_client::codec::event_from_json;
+use millet_codec::calls::event_from_json;
 use millet_core::{
     BootTime, CallError, ErrorKind, Event, Key, Method, PlatformError, envelope::no_context,
     limits::DEFAULT_DEADLINE,
@@ -25,7 +25,7 @@ use millet_runtime::{Ctx, Detached, Grain};
 use serde::de::DeserializeOwned;
 
 pub use self::sender::RoomSender;
-use crate::{
+use crate::players::{
     LaterReply, Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user,
 };
 

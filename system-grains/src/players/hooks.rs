@@ -16,7 +16,7 @@ use millet_edge::{
 use millet_runtime::Detached;
 use tokio::time::sleep;
 
-use crate::RETRY;
+use crate::players::RETRY;
 
 /// No arguments in MessagePack: an empty map.
 const NO_FIELDS: &[u8] = &[0x80];

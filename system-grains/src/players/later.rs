@@ -10,9 +10,9 @@ use millet_edge::{
 use millet_runtime::Detached;
 use serde::{Deserialize, Serialize};
 
-use crate::ask_gateway;
+use crate::players::ask_gateway;
 
-/// Names a client's open call of the method `M`; see [`Client::reply_later`](crate::Client::reply_later). It can be
+/// Names a client's open call of the method `M`; see [`Client::reply_later`](crate::players::Client::reply_later). It can be
 /// stored, or passed to another grain.
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]

@@ -41,14 +41,13 @@ mod watches;
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context, world::Spawner};
-use millet_edge::{budget::Budget, protocol::Request};
-use millet_runtime::{Detached, RuntimeBuilder};
-
 pub use bans::{AddressBans, install_bans};
 pub use grid::{BadPosition, Grid};
 pub use handles::{Client, ClientCtx, RoomHandle, RoomSender, UserHandle};
 pub use later::LaterReply;
+use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context, world::Spawner};
+use millet_edge::{budget::Budget, protocol::Request};
+use millet_runtime::{Detached, RuntimeBuilder};
 pub use missed::MissedPushes;
 pub use outlet::Published;
 pub use parts::Parts;
@@ -107,15 +106,6 @@ async fn ask_gateway<R: Request>(
             tokio::time::timeout(RETRY, out.session_ended(gateway)).await.map(|()| None).map_err(|_| error)
         }
     }
-}
-
-/// What generated code names; users' code finds it in `millet`, which depends on this crate.
-mod rt {
-    pub(crate) use ::serde;
-    pub(crate) use bytes::Bytes;
-    pub(crate) use millet_client::codec;
-    pub(crate) use millet_core::*;
-    pub(crate) use millet_runtime::{slot::*, *};
 }
 
 /// Programs written against 0.1.1 use these signatures.

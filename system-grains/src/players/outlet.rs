@@ -13,7 +13,7 @@ use millet_edge::{
 use millet_runtime::{Ctx, Detached, Grain, Persistent};
 use serde::{Deserialize, Serialize};
 
-use crate::{Shared, ask_gateway};
+use crate::players::{Shared, ask_gateway};
 
 /// Between two trims of a tail that gets no messages.
 const TRIM: Duration = Duration::from_secs(5);

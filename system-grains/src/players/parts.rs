@@ -8,13 +8,13 @@ use std::{
     sync::Arc,
 };
 
-use millet_client::codec::event_json;
+use millet_codec::calls::event_json;
 use millet_core::{RequestId, map::HashMap};
 use millet_edge::view::draft::{Draft, Drafts, PLACEHOLDER};
 use millet_runtime::{Ctx, Grain};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::handles::ClientCtx as _;
+use crate::players::handles::ClientCtx as _;
 
 /// The result of a `#[view]` method that shows each watcher only some parts. A client sees a map from key to part.
 ///

@@ -12,7 +12,7 @@ use millet_edge::{
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::players::{
     SHARDS, Shared,
     outlet::{HasOutlet, Outlet, Published},
 };
@@ -36,7 +36,7 @@ impl RoomOptions {
     }
 
     /// Gives a new member so many of the newest messages, as far as they fit into 16 KiB. A crash of the room's node
-    /// loses them. A page that was reloaded is no new member: give it [`RoomHandle::history`](crate::RoomHandle::history).
+    /// loses them. A page that was reloaded is no new member: give it [`RoomHandle::history`](crate::players::RoomHandle::history).
     #[must_use]
     pub fn history(self, messages: u32) -> Self {
         Self { history: messages, ..self }

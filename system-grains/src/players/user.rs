@@ -27,15 +27,17 @@ use millet_edge::{
     protocol::{self, ConnectionId, StreamName},
     stream::{Image, Message, Position},
 };
-use millet_reminders::{RemindCtx as _, Reminder};
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
 use self::driver::Work;
 pub use self::status::{SessionStatus, UserStatus};
 use crate::{
-    SHARDS, Shared,
-    outlet::{HasOutlet, Outlet, Published, now},
+    players::{
+        SHARDS, Shared,
+        outlet::{HasOutlet, Outlet, Published, now},
+    },
+    reminders::{RemindCtx as _, Reminder},
 };
 
 /// The rooms after a join or a leave.

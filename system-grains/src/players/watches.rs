@@ -18,7 +18,7 @@ use millet_edge::{
 use millet_runtime::Detached;
 use parking_lot::Mutex;
 
-use crate::RETRY;
+use crate::players::RETRY;
 
 /// Reports that are under way for one gateway.
 const REPORTS_AT_ONCE: usize = 1024;
@@ -135,7 +135,7 @@ mod tests {
     use millet_edge::budget::Budget;
     use tokio::sync::oneshot;
 
-    use crate::Shared;
+    use crate::players::Shared;
 
     #[tokio::test]
     async fn without_a_spawner_tasks_run_on_the_current_runtime() {

@@ -1,6 +1,6 @@
 //! The pool `millet.Push`: checks callers' requests, and takes them to the job of their key.
 //!
-//! The port has checked the role before, by this interface's name (`ports/security/src/grant.rs`).
+//! The port has checked the role before, by this interface's name (`ports/src/security/grant.rs`).
 
 #![allow(clippy::too_many_arguments, reason = "the arguments of `send` are the fields of the caller's JSON")]
 
@@ -8,7 +8,7 @@ use millet_core::{ErrorKind, Key, PlatformError};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Routed};
 use serde_json::Value;
 
-use crate::{
+use crate::push::{
     Audience, Progress, State,
     job::{JobRef, JobService},
     request::{Request, job_key},

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use millet_core::{ErrorKind, PlatformError, Ran, limits};
-use millet_edge_grains::{RoomHandle, UserHandle};
-use millet_outbox::{Confirmed, ConfirmedPush as _, is_full};
 use millet_runtime::Detached;
 
 use crate::{
-    plan::Tried,
-    request::{Content, Kind},
+    outbox::{Confirmed, ConfirmedPush as _, is_full},
+    players::{RoomHandle, UserHandle},
+    push::{
+        plan::Tried,
+        request::{Content, Kind},
+    },
 };
 
 /// Longer than a call's deadline, whose error says more.

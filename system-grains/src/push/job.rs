@@ -6,13 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use millet_core::{ErrorKind, PlatformError};
-use millet_data::DataCtx as _;
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, PagedTable, Persistent};
 
 use crate::{
-    Progress, State, bad, delivery,
-    plan::{BATCH, Plan, Tried},
-    request::{Content, Request},
+    data::DataCtx as _,
+    push::{
+        Progress, State, bad, delivery,
+        plan::{BATCH, Plan, Tried},
+        request::{Content, Request},
+    },
 };
 
 const SHARDS: u32 = 64;
@@ -67,7 +69,7 @@ impl Job {
             None => {}
         }
         let (Request { content, receivers, per_second }, now_ms) = (request, now_ms(ctx));
-        if content.is_confirmed() && ctx.resource::<millet_outbox::Installed>().is_err() {
+        if content.is_confirmed() && ctx.resource::<crate::outbox::Installed>().is_err() {
             return Err(bad("confirmed pushes are off; build the nodes with .confirmed_pushes()"));
         }
         let mut plan = Plan::new(receivers.len(), per_second, digest, now_ms);

@@ -27,13 +27,12 @@ mod plan;
 mod progress;
 mod request;
 
-use millet_core::{ErrorKind, PlatformError};
-use millet_runtime::RuntimeBuilder;
-
 pub use api::{
     PushRef, PushService,
     push::{Cancel, CancelArgs, Pause, PauseArgs, Resume, ResumeArgs, Send, SendArgs, Status, StatusArgs},
 };
+use millet_core::{ErrorKind, PlatformError};
+use millet_runtime::RuntimeBuilder;
 pub use progress::{Problem, Progress, State};
 pub use request::Audience;
 
@@ -44,13 +43,4 @@ pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
 
 fn bad(why: impl Into<String>) -> PlatformError {
     ErrorKind::BadArgument { why: why.into() }.into()
-}
-
-/// What generated code names; users' code finds it in `millet`, which depends on this crate.
-mod rt {
-    pub(crate) use ::serde;
-    pub(crate) use bytes::Bytes;
-    pub(crate) use millet_client::codec;
-    pub(crate) use millet_core::*;
-    pub(crate) use millet_runtime::{slot::*, *};
 }

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Problem, Progress, State};
+use crate::push::{Problem, Progress, State};
 
 /// The receivers that are tried at once. A crash leaves at most so many in doubt.
 pub(crate) const BATCH: usize = 100;

@@ -7,11 +7,10 @@ use millet_edge::{
     protocol::{EVERYBODY, StreamName},
     stream::Message,
 };
-use millet_outbox::DEFAULT_EXPIRY;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::bad;
+use crate::{outbox::DEFAULT_EXPIRY, push::bad};
 
 /// As for the header `Idempotency-Key`.
 const KEY_BYTES: usize = 255;

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use millet_core::{limits, wait::Backoff};
 
-use crate::{
+use crate::reminders::{
     millis,
     table::{Id, NEVER, Table},
 };
@@ -213,7 +213,7 @@ mod tests {
     use millet_core::Epoch;
 
     use super::*;
-    use crate::table::{
+    use crate::reminders::table::{
         Child,
         tests::{id, set},
     };

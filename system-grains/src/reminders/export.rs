@@ -1,4 +1,4 @@
-//! Reads reminders from stored pages, and sets them in another cluster. Only `millet-data` uses it.
+//! Reads reminders from stored pages, and sets them in another cluster. Only `system-grains/src/data` uses it.
 //!
 //! The async functions fail as any call, and may be cancelled and retried.
 
@@ -7,11 +7,11 @@ use bytes::Bytes;
 use millet_core::{Epoch, ErrorKind, GrainId, Method as _, PlatformError};
 use millet_runtime::Detached;
 
-pub use crate::{
+pub use crate::reminders::{
     page::STATE,
     table::{Id, LAST_ERA, Portable, ROOTS},
 };
-use crate::{
+use crate::reminders::{
     page::{
         self,
         page::{

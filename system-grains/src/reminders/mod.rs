@@ -20,7 +20,7 @@
 //! - `reminder`, `reminded`, `schedule`: what grains use. `repeat`, `cron`: when a reminder is due next.
 //! - `table`: what a page stores, with `suspects` and `nested`. `agenda`: what it does next. All are pure.
 //! - `page`: the grain. `calls`: what the pages of a node share. `search`: what operators use.
-//! - `export`, `untyped`: what `millet-data` needs to carry reminders to another cluster, and to erase a grain's.
+//! - `export`, `untyped`: what `system-grains/src/data` needs to carry reminders to another cluster, and to erase a grain's.
 
 mod agenda;
 mod calls;
@@ -40,9 +40,8 @@ mod untyped;
 
 use std::time::Duration;
 
-use millet_runtime::RuntimeBuilder;
-
 pub use calls::{Calls, Counted};
+use millet_runtime::RuntimeBuilder;
 pub use page::{Page, PageRef, PageService, SHARDS, roots};
 pub use reminded::Reminded;
 pub use reminder::{RemindCtx, Reminder, ReminderInfo};
@@ -61,13 +60,4 @@ pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
 /// Rounded up: nothing may be early.
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
-}
-
-/// What generated code names; users' code finds it in `millet`, which depends on this crate.
-mod rt {
-    pub(crate) use ::serde;
-    pub(crate) use bytes::Bytes;
-    pub(crate) use millet_client::codec;
-    pub(crate) use millet_core::*;
-    pub(crate) use millet_runtime::{slot::*, *};
 }

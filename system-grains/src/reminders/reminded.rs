@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use millet_core::{GrainId, RequestId};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::{repeat::Timing, table::Id};
+use crate::reminders::{repeat::Timing, table::Id};
 
 /// Callers outside the cluster cannot write context.
 const KEY: &str = millet_runtime::REPEATED_CALL;

@@ -12,7 +12,7 @@ use millet_core::{
 };
 use millet_runtime::{Ctx, Detached, Grain, Placement};
 
-use crate::{
+use crate::reminders::{
     Calls, PageService,
     page::{
         self,

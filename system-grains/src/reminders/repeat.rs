@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cron::Cron;
+use crate::reminders::cron::Cron;
 
 /// With [`Missed::Skip`], a time that is longer ago gets no call. A failover takes much less.
 const MISSED_AFTER_MS: u64 = 60_000;

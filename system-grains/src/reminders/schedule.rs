@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::{
+use crate::reminders::{
     cron::Cron,
     millis,
     repeat::{Missed, Repeat, Timing},
@@ -75,7 +75,7 @@ impl Schedule {
     /// What is wrong with the schedule, such as its cron text or zone.
     pub fn first_due(&self, now: SystemTime) -> Result<SystemTime, String> {
         let now_ms = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis);
-        Ok(crate::reminded::time(self.clone().begin(now_ms)?.due_ms))
+        Ok(crate::reminders::reminded::time(self.clone().begin(now_ms)?.due_ms))
     }
 
     pub(crate) fn is_relative(&self) -> bool {

@@ -3,7 +3,7 @@
 use millet_core::{Epoch, ErrorKind, GrainId, PlatformError};
 use millet_runtime::Detached;
 
-use crate::{
+use crate::reminders::{
     ReminderInfo,
     page::{
         Status,

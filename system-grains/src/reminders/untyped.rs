@@ -3,13 +3,13 @@
 use millet_core::{Epoch, GrainId, PlatformError};
 use millet_runtime::Detached;
 
-use crate::{
+use crate::reminders::{
     reminder::{list, not_kept, store},
     repeat::{Missed, Repeat, Timing},
     table::{Call, Change, Id, Terms},
 };
 
-/// The reminders of one grain. Errors and cancel safety are those of [`Reminder`](crate::Reminder).
+/// The reminders of one grain. Errors and cancel safety are those of [`Reminder`](crate::reminders::Reminder).
 pub struct Untyped<'a> {
     /// Makes the calls.
     pub out: &'a Detached,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use millet_core::{ErrorKind, Key, PlatformError, Ran};
 
-use crate::{
+use crate::topics::{
     batch::Position,
     lane::Append,
     log::{Record, Terms},

@@ -7,7 +7,7 @@ use millet_core::{ErrorKind, PlatformError};
 use millet_runtime::RowValue;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use crate::bad;
+use crate::topics::bad;
 
 /// Messages of one partition, in their order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -118,7 +118,7 @@ impl JsonBatch {
                 offset,
                 at_ms,
                 key,
-                value: millet_json::load(json.as_bytes()).map_err(unfit)?.value,
+                value: millet_codec::json::load(json.as_bytes()).map_err(unfit)?.value,
             })
         });
         let messages = typed.collect::<Result<_, PlatformError>>()?;
@@ -137,7 +137,7 @@ impl JsonBatch {
 
 /// The arguments of a subscriber's method.
 pub(crate) fn arguments(parameter: &str, batch: &JsonBatch) -> Result<Bytes, ErrorKind> {
-    millet_client::codec::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
+    millet_codec::calls::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
 }
 
 /// Begins the error for a message that does not fit its type. Parked batches store it, so it must not change.
@@ -148,7 +148,7 @@ pub(crate) fn unfit(topic: &str, partition: u32, offset: u64) -> String {
 impl<T: RowValue> Serialize for Batch<T> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let messages = self.messages.iter().map(|&Message { offset, at_ms, ref key, ref value }| {
-            millet_json::save(value, None).map(|saved| JsonMessage {
+            millet_codec::json::save(value, None).map(|saved| JsonMessage {
                 offset,
                 at_ms,
                 key: key.clone(),

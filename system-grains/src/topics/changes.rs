@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millet_core::{GrainId, GrainType, Method as _, PlatformError, Service as _};
 use millet_runtime::commit::history::{ChangeTopic, GrainChange};
 
-use crate::{
+use crate::topics::{
     check_size,
     log::{BATCH_BYTES, bytes_of},
     partition::{

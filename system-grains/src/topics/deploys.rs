@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use millet_codec::manifest::{Report, Topic};
 use millet_core::{GrainId, GrainType, Key, PlatformError, Service as _, store::StateStore};
-use millet_manifest::{Report, Topic};
 use serde::Deserialize;
 
-use crate::{
+use crate::topics::{
     Registry,
     log::{Chunk, TABLE, Terms, UPKEEP},
     partition::PartitionService,
@@ -58,8 +58,9 @@ impl Registry {
         match (self.find(name).map(|topic| &topic.declaration), state) {
             (Some(topic), UPKEEP) => compare(topic, value, report),
             (Some(topic), TABLE) => {
-                let chunk =
-                    millet_json::load::<Chunk>(value).map_err(|why| [name.into(), why.to_string()])?.value;
+                let chunk = millet_codec::json::load::<Chunk>(value)
+                    .map_err(|why| [name.into(), why.to_string()])?
+                    .value;
                 if let Some(at) = chunk.records.iter().position(|record| !(topic.can_read)(&record.1)) {
                     return Err([
                         name.into(),
@@ -75,7 +76,7 @@ impl Registry {
 }
 
 fn compare(topic: &Declaration, upkeep: &[u8], report: &mut Report) {
-    if let Ok(Upkeep { terms }) = millet_json::parse(&String::from_utf8_lossy(upkeep)) {
+    if let Ok(Upkeep { terms }) = millet_codec::json::parse(&String::from_utf8_lossy(upkeep)) {
         report.compare_partitions(topic.name, terms.partitions, topic.terms.partitions);
     }
 }

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, stream::BoxStream};
 use millet_core::{Key, PlatformError};
 use millet_runtime::{RowValue, Runtime};
 
-use crate::{
+use crate::topics::{
     batch::{Batch, Position, Status},
     log::{BATCH_MESSAGES, Record},
     partition::{PartitionRef, PartitionService},

@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use millet_core::{Key, Method, PlatformError, ServiceInfo};
 use millet_runtime::{Ctx, Grain, RowValue};
 
-use crate::{
+use crate::topics::{
     bad,
     batch::{JsonBatch, arguments},
     log::{BATCH_MESSAGES, Record},

@@ -9,7 +9,7 @@ use millet_core::{BoxFuture, PlatformError, limits};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::{
+use crate::topics::{
     log::{BATCH_BYTES, Record, bytes_of},
     overloaded,
 };

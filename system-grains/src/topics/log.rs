@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::batch::{JsonBatch, JsonMessage};
+use crate::topics::batch::{JsonBatch, JsonMessage};
 
 /// The partition's table of [`Chunk`]s. The key of each is the offset of its last message.
 pub(crate) const TABLE: &str = "messages";

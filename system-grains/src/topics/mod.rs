@@ -45,18 +45,17 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use millet_core::{ErrorKind, PlatformError};
-use millet_runtime::{Ctx, Grain, RuntimeBuilder, commit::inbox::OnDrop};
-
 pub use batch::{Batch, Message, Position, Status};
 pub use handle::{TopicHandle, Topics};
 pub use in_turn::{Start, TopicCtx, TurnTopic};
+use millet_core::{ErrorKind, PlatformError};
+use millet_runtime::{Ctx, Grain, RuntimeBuilder, commit::inbox::OnDrop};
 pub use registry::Registry;
 pub use topic::{AnyTopic, Topic};
 
 /// The methods for callers outside the cluster.
 pub mod outside {
-    pub use crate::{
+    pub use crate::topics::{
         batch::{Entry, JsonBatch, JsonMessage},
         partition::{
             PartitionService,
@@ -108,13 +107,4 @@ fn check_size(what: &str, bytes: usize, limit: usize) -> Result<(), PlatformErro
         return Err(ErrorKind::TooLarge { what: format!("{what} of {bytes} bytes"), limit }.into());
     }
     Ok(())
-}
-
-/// What generated code names; users' code finds it in `millet`, which depends on this crate.
-mod rt {
-    pub(crate) use ::serde;
-    pub(crate) use bytes::Bytes;
-    pub(crate) use millet_client::codec;
-    pub(crate) use millet_core::*;
-    pub(crate) use millet_runtime::{slot::*, *};
 }

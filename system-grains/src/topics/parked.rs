@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use millet_runtime::commit::inbox::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::{
+use crate::topics::{
     batch::{JsonBatch, JsonMessage, arguments, unfit},
     registry::Registry,
 };
@@ -49,7 +49,7 @@ pub(crate) fn is_readable_now(registry: &Registry, sent: &Message) -> bool {
 /// The name of the subscriber's parameter, and the batch.
 fn decode(sent: &Message) -> Option<(String, JsonBatch)> {
     let args = Some(&sent.args).filter(|_| sent.from.ty.as_str() == FEED)?;
-    millet_client::codec::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
+    millet_codec::calls::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
 }
 
 /// The message that the subscriber's build could not read. Released builds store only the error's text.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet_core::{Key, PlatformError};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions};
 
-use crate::{
+use crate::topics::{
     bad,
     batch::{Entry, Position},
     log::Record,

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use millet_core::{ErrorKind, PlatformError, error::beginning};
 
-use crate::{
+use crate::topics::{
     bad,
     lane::Lane,
     topic::{AnyTopic, Declaration},

@@ -9,7 +9,7 @@ use millet_core::{
 use millet_runtime::{Detached, commit::inbox::Message};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::topics::{
     batch::JsonBatch,
     epochs::Seen,
     log::{Chunk, TABLE},
@@ -59,7 +59,7 @@ pub(crate) async fn chunks(
     let unread = |why: String| unavailable(format!("the messages of {grain} cannot be read: {why}"));
     let range = RowRange { start: KeyPart::encode(&[from.into()]), limit, ..RowRange::all(&grain, TABLE) };
     let page = store(node)?.rows(range).await.map_err(|error| unread(error.to_string()))?;
-    let rows = page.rows.items.iter().map(|(_, json)| millet_json::load(json).map(|row| row.value));
+    let rows = page.rows.items.iter().map(|(_, json)| millet_codec::json::load(json).map(|row| row.value));
     rows.collect::<Result<_, _>>().map_err(|error| unread(error.to_string()))
 }
 

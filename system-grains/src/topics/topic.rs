@@ -5,7 +5,7 @@ use std::{any::TypeId, collections::BTreeMap, marker::PhantomData, time::Duratio
 use millet_core::{Key, PlatformError};
 use millet_runtime::RowValue;
 
-use crate::{
+use crate::topics::{
     bad, check_size,
     log::{BATCH_BYTES, Record, Terms, bytes_of},
     millis,
@@ -35,10 +35,10 @@ pub struct Declaration {
     pub(crate) has_outside_publishers: bool,
     pub(crate) message_type: fn() -> TypeId,
     /// The stored form of an outside caller's JSON, if that fits the type.
-    pub(crate) admit: fn(&str) -> Result<String, millet_json::Error>,
+    pub(crate) admit: fn(&str) -> Result<String, millet_codec::json::Error>,
     /// Whether a stored message fits the type.
     pub(crate) can_read: fn(&str) -> bool,
-    pub(crate) tracer: millet_manifest::Tracer,
+    pub(crate) tracer: millet_codec::manifest::Tracer,
 }
 
 impl<T: RowValue> Topic<T> {
@@ -54,9 +54,9 @@ impl<T: RowValue> Topic<T> {
             has_outside_readers: false,
             has_outside_publishers: false,
             message_type: TypeId::of::<T>,
-            admit: |json| Ok(millet_json::save(&millet_json::parse::<T>(json)?, None)?.json),
-            can_read: |json| millet_json::load::<T>(json.as_bytes()).is_ok(),
-            tracer: millet_manifest::Tracer::of::<T>(),
+            admit: |json| Ok(millet_codec::json::save(&millet_codec::json::parse::<T>(json)?, None)?.json),
+            can_read: |json| millet_codec::json::load::<T>(json.as_bytes()).is_ok(),
+            tracer: millet_codec::manifest::Tracer::of::<T>(),
         };
         Self { declaration, message: PhantomData }
     }
@@ -155,7 +155,7 @@ pub(crate) fn parse_key(key: &str) -> Result<(&str, u32), PlatformError> {
 
 /// Refuses a message that a reader would not get back as it is.
 pub(crate) fn encode<T: RowValue>(key: String, message: &T) -> Result<Record, PlatformError> {
-    let saved = millet_json::save(message, None)
+    let saved = millet_codec::json::save(message, None)
         .map_err(|why| bad(format!("the message cannot be stored: {why}")))?;
     Ok(Record(key, saved.json))
 }

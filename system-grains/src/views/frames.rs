@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_codec::patch::{Changes, Members};
 use millet_core::{SessionId, map::HashMap, sabotage};
 use millet_edge::view::{
     Read, VIEW_BYTES, Version,
@@ -16,7 +17,6 @@ use millet_edge::view::{
     draft::Draft,
     failure,
 };
-use millet_patch::{Changes, Members};
 
 /// So many older results are kept for slow gateways, with so many bytes. The newest of them stays whatever its size.
 /// The users of a gateway that is further behind get snapshots.

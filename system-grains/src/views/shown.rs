@@ -1,15 +1,15 @@
 //! The value of a view that gateways get, and the patches that have led to it. Pure.
 
 use bytes::Bytes;
+use millet_codec::patch::Value;
 use millet_core::SessionId;
 use millet_edge::view::{
     History, Read, Update, Version,
     by_user::{FullAnswer, FullRead},
     failure,
 };
-use millet_patch::Value;
 
-use crate::frames::{Frame, Frames};
+use crate::views::frames::{Frame, Frames};
 
 /// What a view's method has returned.
 pub(crate) enum Computed {

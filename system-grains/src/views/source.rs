@@ -6,6 +6,7 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use millet_codec::patch::Value;
 use millet_commit::watch::Watched;
 use millet_core::{
     BootTime, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, RequestId, SessionId,
@@ -22,13 +23,12 @@ use millet_edge::{
         failure,
     },
 };
-use millet_patch::Value;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::sleep,
 };
 
-use crate::{
+use crate::views::{
     Declared, Deps, READS,
     frames::Frame,
     shown::{Computed, Shown},

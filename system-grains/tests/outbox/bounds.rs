@@ -7,9 +7,9 @@ use millet::{
     prelude::*,
     testing::*,
 };
-use millet_edge_grains::MissedPushes;
+use millet_system_grains::players::MissedPushes;
 
-use crate::shop::{Gift, ShopService, enter, gifts, node};
+use crate::outbox::shop::{Gift, ShopService, enter, gifts, node};
 
 /// Shows C3.
 #[tokio::test(start_paused = true)]

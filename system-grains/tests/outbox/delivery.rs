@@ -13,7 +13,7 @@ use millet_core::{
 };
 use millet_edge::stream::Position;
 
-use crate::shop::{Gift, Shop, ShopService, enter, gifts, node};
+use crate::outbox::shop::{Gift, Shop, ShopService, enter, gifts, node};
 
 const FETCH: &str = "millet.Outbox.fetch";
 

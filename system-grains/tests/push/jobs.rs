@@ -7,7 +7,7 @@ use millet::{
     testing::*,
 };
 
-use crate::game::node;
+use crate::push::game::node;
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);

@@ -38,7 +38,7 @@ async fn a_back_office_pushes_with_its_role_and_its_keys() {
     for port in [&mut own.peer_listen, &mut own.api_listen, &mut own.admin_listen, &mut own.client_listen] {
         *port = "127.0.0.1:0".into();
     }
-    let node = crate::game::node(Node::builder().config(config)).start().await.unwrap();
+    let node = crate::push::game::node(Node::builder().config(config)).start().await.unwrap();
     let api = node.addresses().api.unwrap();
     let serves = async || (send(api, json!({ "key": "first" })).await.1["away"] == 1).then_some(());
     until_some("the store serves", serves, LIMIT).await;

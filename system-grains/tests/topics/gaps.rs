@@ -8,11 +8,11 @@ use millet::{
     testing::{Cluster, eventually, grain_id, pass},
     topics::{Batch, Start, Topic, TopicCtx, Topics, outside::PartitionService},
 };
-use millet_data::ImportOptions;
 use millet_runtime::commit::inbox::{Order, Verb};
+use millet_system_grains::data::ImportOptions;
 use serde::{Deserialize, Serialize};
 
-use crate::trader::{RECENT, TRADES, TraderService, axes, node, seen};
+use crate::topics::trader::{RECENT, TRADES, TraderService, axes, node, seen};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -160,16 +160,21 @@ async fn an_import_that_sets_a_partition_back_hides_and_doubles_no_message() {
     seen(&trader, 5).await;
     let (out, partition) =
         (cluster.node(0).runtime().detached(), grain_id::<PartitionService>(Key::text("recent:0").unwrap()));
-    let (stores, mut lines, mut token) = (millet_data::stores(&out), String::new(), String::new());
+    let (stores, mut lines, mut token) =
+        (millet_system_grains::data::stores(&out), String::new(), String::new());
     while lines.is_empty() || !token.is_empty() {
-        let part = millet_data::export(&stores, &partition.ty, Some(&partition.key), &token).await.unwrap();
+        let part = millet_system_grains::data::export(&stores, &partition.ty, Some(&partition.key), &token)
+            .await
+            .unwrap();
         (lines, token) = (lines + &part.lines, part.token);
     }
     recent.publish_all(axes(5..10)).await.unwrap();
     seen(&trader, 10).await;
 
     let options = ImportOptions { overwrite: true, ..ImportOptions::default() };
-    millet_data::import(&out, (&lines, true), "", &|_| Some(KeyKind::Text), options).await.unwrap();
+    millet_system_grains::data::import(&out, (&lines, true), "", &|_| Some(KeyKind::Text), options)
+        .await
+        .unwrap();
     assert_eq!(recent.publish_all(axes(10..30)).await.unwrap()[0].offset, 5);
     let book = seen(&trader, 30).await;
     assert_eq!((book.missed, book.prices), (1, Vec::from_iter(0..30)));

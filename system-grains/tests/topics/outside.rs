@@ -14,7 +14,7 @@ use millet::{
 use millet_test_postgres::Server;
 use millet_testkit::{SLOWDOWN, free_addresses, until_ok, until_some};
 
-use crate::trader::{RECENT, TRADES, Trade, TraderService, axes, node, seen};
+use crate::topics::trader::{RECENT, TRADES, Trade, TraderService, axes, node, seen};
 
 const LIMIT: Duration = Duration::from_secs(60);
 

@@ -10,7 +10,9 @@ use millet::{
     topics::{Topic, Topics, outside::PartitionService},
 };
 
-use crate::trader::{CHANGES, PUBLISHES_CHANGES, RECENT, TRADES, Trade, Trader, TraderService, axes, node};
+use crate::topics::trader::{
+    CHANGES, PUBLISHES_CHANGES, RECENT, TRADES, Trade, Trader, TraderService, axes, node,
+};
 
 async fn row_count(cluster: &Cluster, partition: &str) -> usize {
     let grain = grain_id::<PartitionService>(Key::text(partition).unwrap());

@@ -13,7 +13,7 @@ use millet::{
 };
 use millet_runtime::commit::inbox::{Order, Verb};
 
-use crate::trader::{RECENT, TRADES, Trade, TraderService, axes, node, seen};
+use crate::topics::trader::{RECENT, TRADES, Trade, TraderService, axes, node, seen};
 
 #[tokio::test(start_paused = true)]
 async fn crashes_around_commits_lose_double_and_reorder_nothing() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet::{prelude::*, testing::*};
 
-use crate::hero::*;
+use crate::views::hero::*;
 
 /// Shows C7.
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use millet::{
 };
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-use crate::hero::{Hero, enter, soon, stays};
+use crate::views::hero::{Hero, enter, soon, stays};
 
 const SIGHT: f64 = 50.0;
 

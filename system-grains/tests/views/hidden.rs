@@ -22,7 +22,7 @@ use tokio::{
     sync::{Notify, mpsc},
 };
 
-use crate::{
+use crate::views::{
     hero::{Hero, soon},
     table::{Cards, CardsService, Game},
 };
@@ -134,7 +134,7 @@ async fn c7_a_hidden_value_is_in_no_packet() {
     // These are the request and the answer of the released gateways.
     let gateway = node.directory().living_session().unwrap();
     let read = Read { method: MethodId::of("table").0, gateway, has: None, wants_snapshot: true };
-    let (method, args) = millet_views::call_of(read.encode());
+    let (method, args) = millet_system_grains::views::call_of(read.encode());
     let to = (grain_id::<CardsService>(7), method);
     let answer =
         node.runtime().detached().call(to, args, Arc::default(), Duration::from_secs(5)).await.unwrap();

@@ -3,7 +3,7 @@
 use millet::{NodeBuilder, core::limits::RETRY_ENTRY, testing::*};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
-use crate::{
+use crate::views::{
     hero::{Hero, enter, soon, stays},
     table::{Cards, CardsRef, CardsService, Earlier, Game},
 };

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use millet::{prelude::*, testing::*};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
-use crate::hero::*;
+use crate::views::hero::*;
 
 /// Shows C7.
 #[tokio::test(start_paused = true)]

@@ -1,13 +1,13 @@
 //! Validates the settings of the client port, singly and in combination.
 
-use millet_rules::{Proxies, Rules};
+use millet_core::gateway::{Proxies, Rules};
 
 use super::{ConfigError, NodeSettings, SecuritySettings, parse::InvalidValue, refuse};
 
 /// The longest heartbeat and the longest grace period: ten minutes.
 const LONGEST_MS: u64 = 600_000;
 /// Half of the buffers must hold the largest packet.
-const LEAST_BUFFER_BYTES: u64 = 2 * millet_rules::PACKET_BYTES as u64;
+const LEAST_BUFFER_BYTES: u64 = 2 * millet_core::gateway::PACKET_BYTES as u64;
 
 /// Parses the text of `node.client_rules_file`. The error names the line.
 pub fn client_rules(text: &str) -> Result<Rules, String> {

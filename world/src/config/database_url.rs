@@ -71,7 +71,7 @@ fn password_parameter(url: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Config;
+    use crate::config::Config;
 
     #[test]
     fn no_printed_form_shows_the_password() {

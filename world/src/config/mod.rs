@@ -27,13 +27,12 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 #[doc(hidden)]
 pub use clients::client_rules;
 pub use database_url::DatabaseUrl;
-use millet_core::{limits, timing::Timing};
-use millet_directory::SessionTiming;
+use millet_core::{limits, session_timing::SessionTiming, timing::Timing};
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 
 use self::ports::PortId;
-use crate::rights::Level;
+use crate::config::rights::Level;
 
 /// A node's settings.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -75,7 +74,7 @@ impl Config {
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
         let name = path.display().to_string();
-        let text = millet_world::read_text(path)
+        let text = crate::read_text(path)
             .map_err(|e| ConfigError::Unreadable { file: name.clone(), why: e.to_string() })?;
         Self::read(Some((&name, &text)), variables()?)
     }

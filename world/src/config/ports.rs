@@ -3,9 +3,8 @@
 //! Binding, TLS, metrics and validation use the table, and a test compares docs/config.md with it. The node's assembly
 //! decides which services a port serves.
 
-use millet_world::os;
-
 use super::NodeSettings;
+use crate::os;
 
 /// One of a node's ports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -249,7 +248,7 @@ mod tests {
     #[test]
     fn the_pages_table_of_ports_is_this_one() {
         let table = format!("---|\n{}\n", PortId::ALL.map(line).concat());
-        assert!(include_str!("../../docs/config.md").contains(&table), "docs/config.md lacks:\n{table}");
+        assert!(include_str!("../../../docs/config.md").contains(&table), "docs/config.md lacks:\n{table}");
         assert!(PortId::ALL.iter().enumerate().all(|(n, id)| *id as usize == n));
         assert_eq!(Door::ALL.map(Door::name), ["peer listener", "api", "admin listener"]);
     }

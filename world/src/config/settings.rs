@@ -2,7 +2,7 @@
 
 use toml::de::DeValue;
 
-use crate::database_url::DatabaseUrl;
+use crate::config::database_url::DatabaseUrl;
 
 /// The documentation of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]

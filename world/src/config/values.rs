@@ -9,7 +9,7 @@ use super::{
     parse::{Checked, InvalidValue},
     ports::PortId,
 };
-use crate::rights::Level;
+use crate::config::rights::Level;
 
 /// Checks every setting whose type admits invalid values.
 pub(super) fn check(config: &Config) -> Checked {
@@ -103,7 +103,7 @@ fn one_of(key: &'static str, text: &str, known: &[&str]) -> Checked {
 
 /// Refuses an unexpanded `~`, unless that literal path already exists.
 fn no_tilde(key: &'static str, path: &str) -> Checked {
-    if !(path == "~" || path.starts_with("~/")) || millet_world::exists(Path::new(path)) {
+    if !(path == "~" || path.starts_with("~/")) || crate::exists(Path::new(path)) {
         return Ok(());
     }
     Err(InvalidValue {

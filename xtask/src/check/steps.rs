@@ -119,7 +119,7 @@ const CLIENTS: &[Step] = &[
         "cd benches/peers && sdk=../../sdk/typescript && $sdk/node_modules/.bin/eslint -c $sdk/eslint.config.js --max-warnings 0 edge restate",
     ),
     step("arena-lint", "samples/arena/page/lint"),
-    step("console-lint", "ports/admin/page/lint"),
+    step("console-lint", "admin/page/lint"),
     step("desk-lint", "kit/page/lint"),
     step("sdk", "cd sdk/typescript && npm test"),
     step("csharp", "sdk/csharp/check"),

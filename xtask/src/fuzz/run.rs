@@ -1,4 +1,4 @@
-//! Builds `testkit/fuzz/` with libFuzzer's instrumentation and runs its targets, as many at once as there are cores.
+//! Builds `proof/fuzz/` with libFuzzer's instrumentation and runs its targets, as many at once as there are cores.
 
 use std::{
     fs::{self, File},
@@ -26,7 +26,7 @@ const INPUT_SECONDS: u32 = 10;
 
 /// Builds, and runs what the plan wants.
 pub(super) fn run(root: &Path, plan: &Plan) -> Result<Vec<Line>> {
-    let home = root.join("testkit/fuzz");
+    let home = root.join("proof/fuzz");
     let start = Instant::now();
     let program = build(&home, plan.asan)?;
     eprintln!("fuzz: built in {:.0} s", start.elapsed().as_secs_f64());
@@ -34,7 +34,7 @@ pub(super) fn run(root: &Path, plan: &Plan) -> Result<Vec<Line>> {
     on_all_cores(&targets, |target| one(&home, &program, target, plan.time))
 }
 
-/// The names in the table of `testkit/fuzz/src/lib.rs`.
+/// The names in the table of `proof/fuzz/src/lib.rs`.
 fn targets(home: &Path) -> Result<Vec<String>> {
     let path = home.join("src/lib.rs");
     let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
@@ -61,7 +61,7 @@ fn build(home: &Path, asan: bool) -> Result<PathBuf> {
     let out = home.join("target").join(if asan { "asan" } else { "plain" });
     cargo.args(["build", "--locked", "--target", &host]).arg("--target-dir").arg(&out);
     cargo.current_dir(home).env("RUSTFLAGS", flags).env_remove("CARGO_ENCODED_RUSTFLAGS");
-    ensure!(succeeds(&mut cargo)?, "testkit/fuzz/ does not build");
+    ensure!(succeeds(&mut cargo)?, "proof/fuzz/ does not build");
     Ok(out.join(host).join("debug").join("fuzz"))
 }
 
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_table_of_targets_is_found() {
-        let found = targets(&crate::root().join("testkit/fuzz")).unwrap();
+        let found = targets(&crate::root().join("proof/fuzz")).unwrap();
         for target in ["wire", "gateway", "log", "redb"] {
             assert!(found.iter().any(|t| t == target), "{target} is not among {found:?}");
         }

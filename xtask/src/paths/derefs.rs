@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 /// The list of the releases.
-pub const SAVED: &str = "testkit/released/deref-methods.txt";
+pub const SAVED: &str = "compat/released/deref-methods.txt";
 /// A target may begin with these and still lead to the program's type.
 const POINTERS: [&str; 6] = ["&", "mut ", "Box<", "Arc<", "Rc<", "<"];
 

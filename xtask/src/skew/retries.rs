@@ -1,5 +1,5 @@
 //! `cargo xtask skew --retries`: builds one small program with the last release, and runs the test `rolling` of
-//! `testkit/released` on it. That test counts effects and no times, so it needs no idle machine.
+//! `compat/released` on it. That test counts effects and no times, so it needs no idle machine.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::cargo;
 
-const SOURCE: &str = "testkit/released/programs/6bfb1ff8/retries.rs";
+const SOURCE: &str = "compat/released/programs/6bfb1ff8/retries.rs";
 /// The packages of Millet that the release optimizes for its tests.
 const OPTIMIZED: [&str; 6] = ["core", "directory", "edge", "placement", "state", "store"];
 
@@ -36,7 +36,7 @@ pub fn run(root: &Path) -> Result<bool> {
 }
 
 /// As an example, and with today's profile, the program shares the dependencies that the tests have compiled. An example
-/// of `hello` needs only `millet`, while one of `testkit/released` would compile the release's kit as well.
+/// of `hello` needs only `millet`, while one of `compat/released` would compile the release's kit as well.
 fn build(root: &Path, commit: &str, to: &Path) -> Result<()> {
     let target = cargo::target(root);
     let tree = Tree::add(root, &target.join("skew/tree"), commit)?;

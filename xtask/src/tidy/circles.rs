@@ -15,7 +15,7 @@ const LIST: &str = "xtask/src/tidy/circles.txt";
 const HOPS: usize = 8;
 
 /// A module or an item. It begins with the crate's `src` folder.
-type Path = Vec<String>;
+pub type Path = Vec<String>;
 /// What each module of one folder imports of the others.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
@@ -109,7 +109,8 @@ fn named_paths(tree: &Tree) -> BTreeMap<Path, Vec<Path>> {
     named
 }
 
-fn module_of(file: &str) -> Option<Path> {
+/// The module that a source file holds.
+pub fn module_of(file: &str) -> Option<Path> {
     let (krate, inner) = file.strip_suffix(".rs")?.split_once("/src/")?;
     let parts = inner.split('/').filter(|part| !matches!(*part, "lib" | "main" | "mod"));
     Some([format!("{krate}/src")].into_iter().chain(parts.map(Into::into)).collect())
@@ -127,7 +128,7 @@ fn absolute(module: &[String], path: &[String], known: &BTreeSet<&Path>) -> Opti
 }
 
 /// Every path of two parts or more in the code, with `a::{b, c}` written out.
-fn written_paths(code: &str) -> Vec<Path> {
+pub fn written_paths(code: &str) -> Vec<Path> {
     let mut paths = Vec::new();
     // For each open brace, what the paths within it begin with.
     let mut prefixes = vec![Path::new()];

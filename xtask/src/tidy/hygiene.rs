@@ -81,7 +81,7 @@ fn habits(source: &Source, found: &mut Vec<Finding>) {
             );
         }
     }
-    if within(source.path, "testkit") {
+    if ["testkit", "proof", "compat/released"].iter().any(|folder| within(source.path, folder)) {
         return;
     }
     for (line, code) in source.test_code() {

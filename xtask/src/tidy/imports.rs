@@ -1,11 +1,19 @@
 //! Who may import whom: checks normal and build dependencies against the table of crates in docs/architecture.md.
+//! A row may also name a module, such as `ports/src/peer`. Its walls are checked against the paths that code names.
 //! Dev-dependencies are free: tests may look from anywhere.
 
-use super::{Finding, Tree, promises::quoted};
+use std::collections::BTreeSet;
+
+use super::{
+    Finding, Tree,
+    circles::{module_of, written_paths},
+    promises::quoted,
+    source::{Source, is_test_path, test_files, within},
+};
 use crate::workspace::Member;
 
 const PAGE: &str = "docs/architecture.md";
-const HEAD: &str = "| crate (folder) | holds | may import | must never know |";
+const HEAD: &str = "| crate or module (folder) | holds | may import | must never know |";
 
 /// A row of the table. Only words in backquotes count.
 struct Row<'a> {
@@ -41,28 +49,78 @@ fn names(list: &[&str], folder: &str) -> bool {
         .any(|name| name.strip_suffix('*').map_or(*name == folder, |parent| folder.starts_with(parent)))
 }
 
-/// Checks every package against its row.
+/// The row of exactly this folder.
+fn row_of(rows: &[Row], folder: &str) -> Option<usize> {
+    rows.iter().position(|row| names(&row.folders, folder))
+}
+
+/// The folders that the row `at` may import.
+fn allowed<'a>(rows: &[Row<'a>], at: usize) -> Vec<&'a str> {
+    let above = rows[..at].iter().filter(|_| rows[at].may_import_above).flat_map(|row| &row.folders);
+    rows[at].may_import.iter().chain(above).copied().collect()
+}
+
+/// Checks every package and every module against its row.
 pub fn check(tree: &Tree, members: &[Member]) -> Vec<Finding> {
     let rows = rows(tree.get(PAGE).map_or("", String::as_str));
+    let mut found: Vec<_> = members.iter().flat_map(|member| package(&rows, members, member)).collect();
+    let tests = test_files(tree);
+    let is_product = |path: &String| path.ends_with(".rs") && !is_test_path(path) && !tests.contains(path);
+    for (path, text) in tree.iter().filter(|(path, _)| is_product(path)) {
+        found.extend(file(&rows, members, path, text).into_iter().map(|says| Finding::new(path, says)));
+    }
+    found
+}
+
+/// A package may depend on another if its row names that, or one of its modules.
+fn package(rows: &[Row], members: &[Member], member: &Member) -> Vec<Finding> {
+    let Some(at) = row_of(rows, &member.folder) else {
+        let says = format!("is not in the table of crates; add a row for `{}` to {PAGE}", member.folder);
+        return vec![Finding::new(&member.name, says)];
+    };
+    let allowed = allowed(rows, at);
+    let is_allowed = |folder: &str| {
+        names(&allowed, folder) || allowed.iter().any(|module| within(module, &format!("{folder}/src")))
+    };
     let mut found = Vec::new();
-    for member in members {
-        let mut report = |says: String| found.push(Finding::new(&member.name, says));
-        let Some(at) = rows.iter().position(|row| names(&row.folders, &member.folder)) else {
-            report(format!("is not in the table of crates; add a row for `{}` to {PAGE}", member.folder));
-            continue;
+    for import in &member.imports {
+        if members.iter().any(|other| other.name == *import && !is_allowed(&other.folder)) {
+            found.push(format!("imports {import}, which its row in {PAGE} does not allow"));
+        }
+        if rows[at].banned.contains(&import.as_str()) {
+            found.push(format!("depends on {import}, which it must never know; see {PAGE}"));
+        }
+    }
+    found.into_iter().map(|says| Finding::new(&member.name, says)).collect()
+}
+
+/// What one source file names against the row of its module, or else of its package.
+fn file(rows: &[Row], members: &[Member], path: &str, text: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let Some(module) = module_of(path) else { return found };
+    let home = module[0].trim_end_matches("/src");
+    let own = module[..module.len().min(2)].join("/");
+    let Some(at) = row_of(rows, &own).or_else(|| row_of(rows, home)) else { return found };
+    let allowed = allowed(rows, at);
+    let source = Source::read(path, text, false);
+    let code: Vec<&str> = source.product_lines().map(|(_, line)| line).collect();
+    for named in written_paths(&code.join("\n")) {
+        if rows[at].banned.iter().any(|banned| banned.replace('-', "_") == named[0]) {
+            found.insert(format!("names {}, which it must never know; see {PAGE}", named[0]));
+        }
+        let ups = named.iter().take_while(|part| *part == "super").count();
+        let other = members.iter().find(|member| member.name.replace('-', "_") == named[0]);
+        let (package, top) = match other {
+            Some(other) => (other.folder.as_str(), named.get(1)),
+            None if named[0] == "crate" => (home, named.get(1)),
+            None if ups > 0 && ups + 1 >= module.len() => (home, named.get(ups)),
+            None => continue,
         };
-        let row = &rows[at];
-        let is_allowed = |folder: &str| {
-            let is_above = rows[..at].iter().any(|above| names(&above.folders, folder));
-            names(&row.may_import, folder) || (row.may_import_above && is_above)
-        };
-        for import in &member.imports {
-            if members.iter().any(|other| other.name == *import && !is_allowed(&other.folder)) {
-                report(format!("imports {import}, which its row in {PAGE} does not allow"));
-            }
-            if row.banned.contains(&import.as_str()) {
-                report(format!("depends on {import}, which it must never know; see {PAGE}"));
-            }
+        let inner = top.map(|top| format!("{package}/src/{top}"));
+        let folder = inner.as_deref().filter(|inner| row_of(rows, inner).is_some()).unwrap_or(package);
+        let is_whole = package != home && names(&allowed, package);
+        if folder != own && folder != home && !is_whole && !names(&allowed, folder) {
+            found.insert(format!("imports `{folder}`, which its row in {PAGE} does not allow"));
         }
     }
     found
@@ -77,6 +135,10 @@ mod tests {
 | `meta`, `runtime` | `x` | `core` | – |
 | `server` | the facade | all above | – |
 | `ctl` | the tool | `core` | – |
+| `ports` | listeners | `core`, `meta` | – |
+| `ports/src/grpc` | guards | `core` | `openraft` |
+| `ports/src/peer` | calls | `ports/src/grpc` | – |
+| `admin` | a service | `ports/src/grpc` | – |
 ";
 
     fn says(folder: &str, import: &str) -> Vec<String> {
@@ -103,6 +165,37 @@ mod tests {
     #[test]
     fn what_a_crate_must_never_know_is_found() {
         assert!(says("core", "tokio")[0].contains("must never know"));
+    }
+
+    /// What is said about one file with this code.
+    fn says_of(path: &str, code: &str) -> Vec<String> {
+        let members = ["core", "meta", "ports", "admin"].map(|name| Member::of(name, name, &[], &[]));
+        let tree = Tree::from([(PAGE.to_owned(), format!("{HEAD}\n{ROWS}")), (path.into(), code.into())]);
+        check(&tree, &members).iter().map(Finding::to_string).collect()
+    }
+
+    #[test]
+    fn a_wall_between_the_modules_of_one_crate_is_checked() {
+        assert_eq!(says_of("ports/src/peer/a.rs", "use crate::{grpc::A, peer::B, Shared};"), [""; 0]);
+        for code in ["use crate::{grpc::A, peer::B};", "fn f() { super::super::peer::g() }"] {
+            assert!(says_of("ports/src/grpc/a.rs", code)[0].contains("imports `ports/src/peer`"), "{code}");
+        }
+        assert_eq!(
+            says_of("ports/src/grpc/a.rs", "#[cfg(test)]\nmod tests { use crate::peer::B; }"),
+            [""; 0]
+        );
+    }
+
+    #[test]
+    fn a_module_may_use_less_than_its_crate() {
+        assert!(says_of("ports/src/grpc/mod.rs", "use meta::A;")[0].contains("imports `meta`"));
+        assert!(says_of("ports/src/grpc/mod.rs", "use openraft::A;")[0].contains("must never know"));
+    }
+
+    #[test]
+    fn a_row_may_allow_one_module_of_another_crate() {
+        assert_eq!(says_of("admin/src/lib.rs", "use ports::grpc::A;"), [""; 0]);
+        assert!(says_of("admin/src/lib.rs", "use ports::peer::A;")[0].contains("imports `ports/src/peer`"));
     }
 
     #[test]

@@ -104,7 +104,7 @@ pub fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
         if name == "target"
             || name == "node_modules"
             || path.ends_with("proto/generated")
-            || path.ends_with("testkit/released/programs")
+            || path.ends_with("compat/released/programs")
             || (name.starts_with('.') && !matches!(name.as_str(), ".ci" | ".cargo" | ".github"))
         {
             continue;

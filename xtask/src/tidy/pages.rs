@@ -9,7 +9,7 @@ use super::{
 
 const ERRORS_SOURCE: &str = "core/src/error.rs";
 const ERRORS: &str = "docs/errors.md";
-const CONFIG_SOURCE: &str = "config/src";
+const CONFIG_SOURCE: &str = "world/src/config";
 const CONFIG: &str = "docs/config.md";
 const WALKS: &[&str] = &["docs/architecture.md"];
 const README: &str = "README.md";
@@ -18,8 +18,8 @@ const README_SOURCE: &str = "samples/hello/src/main.rs";
 const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
-    ("docs/clients/views.md", "ports/views/tests"),
-    ("docs/clients/grid.md", "ports/views/tests"),
+    ("docs/clients/views.md", "system-grains/tests/views"),
+    ("docs/clients/grid.md", "system-grains/tests/views"),
     ("docs/clients/gateway.md", "server/tests/edge"),
     ("docs/clients/traffic.md", "server/tests/edge"),
     ("docs/tutorial.md", "ctl/templates/game/src"),
@@ -34,8 +34,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/shard-hooks.md", "server/tests/places"),
     ("docs/migration.md", "samples/guide/src"),
     ("docs/tables.md", "samples/guide/src"),
-    ("docs/topics.md", "system-grains/topics/tests"),
-    ("docs/streams.md", "stub-gen/contracts/tests"),
+    ("docs/topics.md", "system-grains/tests/topics"),
+    ("docs/streams.md", "compat/contracts/tests"),
     ("docs/hooks.md", "runtime/commit/tests"),
     ("docs/kit/README.md", "kit/tests"),
     ("docs/kit/rank.md", "kit/tests"),
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn a_key_that_the_page_leaves_out_or_gives_wrong_is_found() {
         let source = "settings! {\n    /// Doc.\n    Node in \"node\" {\n        /// Doc.\n        ttl_ms: u64 = 4_000_u64;\n        roles: Vec<String> = [\"a\"].map(String::from);\n    }\n}\n";
-        let says = |page: &str| config(&tree(&[("config/src/settings.rs", source), (CONFIG, page)]));
+        let says = |page: &str| config(&tree(&[("world/src/config/settings.rs", source), (CONFIG, page)]));
         assert_eq!(says("| `node.ttl_ms` | `4000` |\n| `node.roles` | `[\"a\"]` |\n"), []);
         assert_eq!(
             says("| `node.ttl_ms` | `4000` |\n"),

@@ -1,4 +1,4 @@
-//! Rules are traced: every rule in testkit/guarantees.md cites a test that exists, or says that it is open. Also
+//! Rules are traced: every rule in proof/guarantees.md cites a test that exists, or says that it is open. Also
 //! resolves such citations for the other pages. The promises' own table is made by `shown`.
 
 use super::{
@@ -7,7 +7,7 @@ use super::{
 };
 
 /// The page of the rules, and of the tests of each promise. The links that `shown` writes need it one folder deep.
-pub const PAGE: &str = "testkit/guarantees.md";
+pub const PAGE: &str = "proof/guarantees.md";
 
 /// The rules of ownership, commits, history and the edge.
 fn ids() -> impl Iterator<Item = String> {

@@ -20,15 +20,14 @@ const INSIDE: &[&str] = &[
     "kit",
     "sdk",
     "server",
-    "stores",
-    "config",
+    "codec",
+    "admin",
+    "postgres",
+    "world/src/config",
 ];
 
 /// Where the outside world is touched, and why.
-const OUTSIDE: &[(&str, &str)] = &[
-    ("stub-gen/src", "runs in build scripts, never in a node"),
-    ("stub-gen/contracts", "what users write, and their build script"),
-];
+const OUTSIDE: &[(&str, &str)] = &[("stub-gen/src", "runs in build scripts, never in a node")];
 
 /// What only the World may name, and the trait that stands for it.
 const SEAMS: &[(&str, &str)] = &[
@@ -74,20 +73,21 @@ const NAMED: &[Named] = &[
             "server/assembly/src/deploys/live.rs",
             "world/src",
             "server/assembly/src/node",
-            "ports/admin/src/http",
-            "ports/admin/src/service",
-            "ports/admin/src/serving.rs",
-            "ports/api",
-            "ports/grpc",
-            "ports/listen",
-            "ports/peer",
-            "ports/security/src/access.rs",
+            "admin/src/http",
+            "admin/src/service",
+            "admin/src/serving.rs",
+            "ports/src/api",
+            "ports/src/grpc",
+            "ports/src/listen",
+            "ports/src/peer",
+            "ports/src/security/access.rs",
             "sdk",
             "stub-gen",
+            "compat/contracts",
             "ctl",
             "samples",
             "benches",
-            "testkit/fuzz",
+            "proof/fuzz",
         ],
         instead: "only drivers name tonic: raft-meta's raft, service and client, the assembly, world, ports, sdk, proto",
     },
@@ -188,8 +188,8 @@ mod tests {
     #[test]
     fn tonic_is_named_by_drivers_only() {
         assert_eq!(says("runtime/src/lib.rs", "use tonic::Status;\n").len(), 1);
-        assert_eq!(says("config/src/lib.rs", "use tonic_health::server;\n").len(), 1);
-        assert!(says("ports/peer/src/lane.rs", "use tonic::Status;\n").is_empty());
+        assert_eq!(says("directory/src/lib.rs", "use tonic_health::server;\n").len(), 1);
+        assert!(says("ports/src/peer/lane.rs", "use tonic::Status;\n").is_empty());
         assert!(says("runtime/src/lib.rs", "let platonic = 1;\n").is_empty());
     }
 }

@@ -7,7 +7,9 @@ use super::{
     source::{Source, test_files, within},
 };
 
-const FREE: [&str; 3] = ["world", "testkit", "xtask"];
+const FREE: [&str; 5] = ["world", "testkit", "proof", "compat/released", "xtask"];
+/// It lies in `world`, but only parses.
+const SETTINGS: &str = "world/src/config";
 /// It declares mimalloc's functions, which every system has.
 const ALLOCATOR: &str = "server/allocator";
 
@@ -45,7 +47,8 @@ const KERNEL_FILES: [&str; 4] = ["\"/proc/", "\"/sys/fs/", "\"/sys/devices/", "\
 /// Checks every Rust file outside its tests.
 pub fn check(tree: &Tree) -> Vec<Finding> {
     let tests = test_files(tree);
-    let is_checked = |path: &str| path.ends_with(".rs") && !FREE.iter().any(|free| within(path, free));
+    let is_free = |path: &str| FREE.iter().any(|free| within(path, free)) && !within(path, SETTINGS);
+    let is_checked = |path: &str| path.ends_with(".rs") && !is_free(path);
     let mut found = Vec::new();
     for (path, text) in tree.iter().filter(|(path, _)| is_checked(path)) {
         let source = Source::read(path, text, tests.contains(path));

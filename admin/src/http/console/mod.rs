@@ -1,4 +1,4 @@
-//! Serves the console under `/console/`. Its page is in `ports/admin/page`, and docs/operate/console.md is its manual.
+//! Serves the console under `/console/`. Its page is in `admin/page`, and docs/operate/console.md is its manual.
 //!
 //! - `files`: the page's files, built into the program.
 //! - `origin`: refuses requests that another site may have caused.
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
-use millet_grpc::{FIRST_BYTES, HTTP1_ANSWER, discard};
+use millet_ports::grpc::{FIRST_BYTES, HTTP1_ANSWER, discard};
 use millet_proto::permission::{Permission, needed};
 pub use program_pages::{ProgramPage, ProgramPages};
 use prost_reflect::MethodDescriptor;

@@ -6,9 +6,11 @@
 use bytes::Bytes;
 use http::{Request, StatusCode, request::Parts};
 use http_body_util::{BodyExt as _, Full};
-use millet_gateway::{Api, PlainPost};
-use millet_grpc::Authenticated;
-use millet_security::access::unauthenticated;
+use millet_ports::{
+    api::{Api, PlainPost},
+    grpc::Authenticated,
+    security::access::unauthenticated,
+};
 use millet_world::World;
 use serde_json::json;
 use tokio::sync::Semaphore;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use millet_core::{ErrorKind, PlatformError};
 use millet_edge::{login::Presence, protocol::Count};
-use millet_edge_grains::{RoomHandle, UserHandle};
 use millet_proto::admin::{self, client_service_server::ClientService};
+use millet_system_grains::players::{RoomHandle, UserHandle};
 use tonic::{Request, Response, Status};
 
 use super::{Admin, Answer};

@@ -6,8 +6,10 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use millet_core::Caller;
-use millet_gateway::{Api, Interfaces, PlainPost};
-use millet_grpc::{Authenticated, Principal};
+use millet_ports::{
+    api::{Api, Interfaces, PlainPost},
+    grpc::{Authenticated, Principal},
+};
 use millet_proto::{
     admin::{CallGrainRequest, CallGrainResponse, GrainMethod, ListMethodsResponse},
     wire::InspectCallRequest,

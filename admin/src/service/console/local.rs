@@ -92,17 +92,20 @@ pub(super) async fn events(
 }
 
 pub(super) async fn tables(admin: &Admin, name: Option<GrainName>) -> Answer<admin::ListTablesResponse> {
-    let (grain, stores) = (admin.grain_named(name)?, millet_data::stores(&admin.runtime()?.detached()));
-    let tables = millet_data::tables(&stores, &grain).await.map_err(status)?;
+    let (grain, stores) =
+        (admin.grain_named(name)?, millet_system_grains::data::stores(&admin.runtime()?.detached()));
+    let tables = millet_system_grains::data::tables(&stores, &grain).await.map_err(status)?;
     let tables = tables.into_iter().map(|(store, name, rows)| admin::StoredTable { store, name, rows });
     Ok(Response::new(admin::ListTablesResponse { tables: tables.collect() }))
 }
 
 pub(super) async fn rows(admin: &Admin, request: admin::ListRowsRequest) -> Answer<admin::ListRowsResponse> {
     let admin::ListRowsRequest { name, store, table, token, .. } = request;
-    let (grain, stores) = (admin.grain_named(name)?, millet_data::stores(&admin.runtime()?.detached()));
+    let (grain, stores) =
+        (admin.grain_named(name)?, millet_system_grains::data::stores(&admin.runtime()?.detached()));
     admin.refuse_secret(&grain, &table)?;
-    let (lines, next_token) =
-        millet_data::rows(&stores, &grain, (store, table), &token, ROWS).await.map_err(status)?;
+    let (lines, next_token) = millet_system_grains::data::rows(&stores, &grain, (store, table), &token, ROWS)
+        .await
+        .map_err(status)?;
     Ok(Response::new(admin::ListRowsResponse { lines, next_token }))
 }

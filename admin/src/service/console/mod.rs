@@ -15,11 +15,11 @@ pub use calls::GrainCalls;
 pub(crate) use calls::REQUEST_ID;
 pub(super) use history::History;
 use millet_core::model::SessionInfo;
+use millet_ports::security::{Bearer, Level};
 use millet_proto::{
     admin::{self, GrainName, Permission, console_service_server::ConsoleService},
     wire::{self, inspect_console_client::InspectConsoleClient},
 };
-use millet_security::{Bearer, Level};
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
 use super::{

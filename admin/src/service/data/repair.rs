@@ -6,10 +6,10 @@ use millet_core::{
     model::{Ownership, SessionInfo},
     store::Token,
 };
-use millet_data::{GrainLines, ImportOptions};
 use millet_proto::admin::{
     Difference, GrainName, RenameTypeRequest, RenameTypeResponse, ReplaceGrainRequest, ReplaceGrainResponse,
 };
+use millet_system_grains::data::{GrainLines, ImportOptions};
 use tonic::{Response, Status};
 
 use super::{require_host, status, work::refuse_old_nodes};
@@ -24,9 +24,10 @@ pub(super) async fn replace(admin: &Admin, request: ReplaceGrainRequest) -> Answ
     let (grain, node) = (admin.grain_named(name.clone())?, admin.runtime()?.detached());
     require_host(admin, &grain.ty)?;
     let options = ImportOptions { rewind, unread, dry_run, ..ImportOptions::default() };
-    let done = millet_data::replace(&node, grain, GrainLines { text: lines, first_line }, options)
-        .await
-        .map_err(status)?;
+    let done =
+        millet_system_grains::data::replace(&node, grain, GrainLines { text: lines, first_line }, options)
+            .await
+            .map_err(status)?;
     Ok(Response::new(ReplaceGrainResponse {
         name,
         differences: done.differences.items.into_iter().map(difference).collect(),
@@ -35,8 +36,8 @@ pub(super) async fn replace(admin: &Admin, request: ReplaceGrainRequest) -> Answ
     }))
 }
 
-pub(in crate::service) fn difference(found: millet_data::Difference) -> Difference {
-    let millet_data::Difference { state, row, path, old, new, is_secret } = found;
+pub(in crate::service) fn difference(found: millet_system_grains::data::Difference) -> Difference {
+    let millet_system_grains::data::Difference { state, row, path, old, new, is_secret } = found;
     Difference { state, row, path, old, new, secret: is_secret }
 }
 
@@ -48,8 +49,8 @@ pub(super) async fn rename(admin: &Admin, request: RenameTypeRequest) -> Answer<
     let (ownership, token) = fence(admin, &request)?;
     let (new, node) = (type_of(&admin.directory()?.view(), &request.new)?, admin.runtime()?.detached());
     let old = type_of(&admin.directory()?.view(), &request.old)?;
-    let has_history =
-        request.remove.is_empty() && millet_data::has_history(&node, &old).await.map_err(status)?;
+    let has_history = request.remove.is_empty()
+        && millet_system_grains::data::has_history(&node, &old).await.map_err(status)?;
     let named = |key| admin.grain_named(Some(GrainName { r#type: request.old.clone(), key }));
     let grains = request.remove.into_iter().map(named).collect::<Result<Vec<_>, _>>()?;
     let shard = |grain: &GrainId| match ownership {
@@ -57,10 +58,12 @@ pub(super) async fn rename(admin: &Admin, request: RenameTypeRequest) -> Answer<
         Ownership::Sharded { shards } => Some(hash::shard_of(hash::grain_hash(grain), shards)),
     };
     let removals = Vec::from_iter(
-        grains.iter().map(|old| millet_data::remove_renamed(&node, old, &new, (shard(old), token))),
+        grains
+            .iter()
+            .map(|old| millet_system_grains::data::remove_renamed(&node, old, &new, (shard(old), token))),
     );
     try_join_all(removals).await.map_err(status)?;
-    let reminder_roots = millet_reminders::roots().map(|root| name_of(&root)).collect();
+    let reminder_roots = millet_system_grains::reminders::roots().map(|root| name_of(&root)).collect();
     Ok(Response::new(RenameTypeResponse { reminder_roots, revision: token.epoch.grant.index, has_history }))
 }
 

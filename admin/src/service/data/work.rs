@@ -1,14 +1,16 @@
 //! The methods of `DataService` for reminders and messages.
 
 use millet_core::{GrainType, Service as _, offer::Offer};
-use millet_data::{Pass, WorkCounts, WorkOptions};
 use millet_proto::{
     admin::{
         ExportWorkRequest, ExportWorkResponse, GrainName, ImportPass, ImportWorkRequest, ImportWorkResponse,
     },
     wire::InspectExportWorkRequest,
 };
-use millet_reminders::PageService;
+use millet_system_grains::{
+    data::{Pass, WorkCounts, WorkOptions},
+    reminders::PageService,
+};
 use tonic::{Response, Status};
 
 use super::{at, other_host, status};
@@ -41,8 +43,10 @@ pub(in crate::service) async fn export(
         None if r#type.is_empty() => None,
         None => Some((type_of(&admin.directory()?.view(), &r#type)?, None)),
     };
-    let stores = millet_data::stores(&admin.runtime()?.detached());
-    let part = millet_data::export_work(&stores, of, admin.cluster()?, &token).await.map_err(status)?;
+    let stores = millet_system_grains::data::stores(&admin.runtime()?.detached());
+    let part = millet_system_grains::data::export_work(&stores, of, admin.cluster()?, &token)
+        .await
+        .map_err(status)?;
     Ok(Response::new(ExportWorkResponse {
         lines: part.lines,
         next_token: part.token,
@@ -63,9 +67,10 @@ pub(super) async fn import(admin: &Admin, request: ImportWorkRequest) -> Answer<
     let (node, view) = (admin.runtime()?.detached(), admin.directory()?.view());
     let kinds = |ty: &GrainType| view.type_row(ty).map(|row| row.keys);
     let options = WorkOptions { pass, overwrite, rerun };
-    let done = millet_data::import_work(&node, (&lines, &token), admin.cluster()?, &kinds, options)
-        .await
-        .map_err(status)?;
+    let done =
+        millet_system_grains::data::import_work(&node, (&lines, &token), admin.cluster()?, &kinds, options)
+            .await
+            .map_err(status)?;
     let (taken_bytes, WorkCounts { written, unchanged, finished, skipped }) =
         (done.taken_bytes as u64, done.counts);
     Ok(Response::new(ImportWorkResponse {

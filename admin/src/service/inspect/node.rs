@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use millet_core::model::Ownership;
+use millet_ports::security::Expiry;
 use millet_proto::{
     admin::{DataFileState, NodeState, StateHash, TypeCount},
     wire::{InspectNodeRequest, InspectNodeResponse},
 };
 use millet_raft_meta::MemberSummary;
 use millet_runtime::RuntimeStats;
-use millet_security::Expiry;
 use millet_world::{
     file_status::{FileStatus, FileStatuses},
     os,

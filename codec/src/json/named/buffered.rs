@@ -6,7 +6,7 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{Written, depth};
-use crate::{Error, skips, travel};
+use crate::json::{Error, skips, travel};
 
 /// So many names are tried, each with one more reading of the message. Further ones count as skipped.
 const TRIED: usize = 4;

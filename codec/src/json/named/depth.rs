@@ -2,7 +2,7 @@
 //! "Formats".
 
 use super::LEVELS;
-use crate::stack::CHECK_EVERY;
+use crate::json::stack::CHECK_EVERY;
 
 /// In a longer message, the bytes that look like a list or map are nearly always too many.
 const COUNTED_BYTES: usize = 96;

@@ -3,7 +3,7 @@
 
 use serde::de::{Error as _, Expected, Unexpected, Visitor};
 
-use crate::Error;
+use crate::json::Error;
 
 pub(super) const NIL: u8 = 0xc0;
 pub(super) const EMPTY_LIST: u8 = 0x90;

@@ -27,7 +27,7 @@ mod writer;
 use serde::{Serialize, de::DeserializeSeed};
 
 use self::{reader::Reader, writer::Writer};
-use crate::{Error, digest::digest, stack};
+use crate::json::{Error, digest::digest, stack};
 
 /// The deepest nesting of lists, maps and variants: rmp-serde's 1,024 lists or maps, each in a variant.
 pub const LEVELS: usize = 2048;

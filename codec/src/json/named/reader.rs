@@ -12,7 +12,7 @@ use serde::de::{
 };
 
 use super::input::{EMPTY_LIST, Head, Input, NIL, ONE_MEMBER, Parts, visit_narrow, visit_scalar};
-use crate::{Error, skips};
+use crate::json::{Error, skips};
 
 /// The deepest nesting of lists and maps, as in rmp-serde.
 const LEVELS: u16 = 1023;

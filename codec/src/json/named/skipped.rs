@@ -7,8 +7,8 @@ use rmp_serde::decode::Error;
 use serde::{Serialize, de::DeserializeSeed};
 
 use super::{buffered, reader::Reader};
-use crate::skips::{HAS_BUFFERED, HAS_SKIPPED};
-pub use crate::skips::{during, has_buffered, note};
+use crate::json::skips::{HAS_BUFFERED, HAS_SKIPPED};
+pub use crate::json::skips::{during, has_buffered, note};
 
 /// Reads MessagePack, and notes the fields that `seed` skips.
 ///

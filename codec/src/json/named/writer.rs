@@ -11,7 +11,7 @@ use super::{
     input::{Head, Input, NIL, ONE_MEMBER},
     too_deep,
 };
-use crate::{
+use crate::json::{
     Error,
     collect::collect_in_loops,
     stack::{self, Part},

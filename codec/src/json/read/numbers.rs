@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::de::{Expected, Visitor};
 
 use super::{Reader, out_of_range, wide_in};
-use crate::{
+use crate::json::{
     Error, Form,
     scan::{Number, non_finite_in, number_in},
 };

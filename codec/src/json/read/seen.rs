@@ -1,11 +1,11 @@
 //! Flags that a read sets besides its value. The caller decides by them whether to read again.
 
-use crate::resolve::Doubts;
+use crate::json::resolve::Doubts;
 
 /// What one read has come across.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Seen {
-    /// A string that another [`Guess`](crate::resolve::Guess) would read as a number.
+    /// A string that another [`Guess`](crate::json::resolve::Guess) would read as a number.
     pub doubtful: bool,
     /// A value that the type has skipped, or may have skipped.
     pub unread: bool,

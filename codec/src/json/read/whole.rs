@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::{Reader, Seen};
-use crate::{
+use crate::json::{
     Error, Form, mismatch,
     resolve::{self, Guess},
 };

@@ -9,7 +9,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::de::{Visitor, value::SeqDeserializer};
 
 use super::{Attempt, Guess, candidates};
-use crate::{
+use crate::json::{
     Error,
     mismatch::{self, Mismatch},
 };

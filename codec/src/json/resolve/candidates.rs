@@ -5,7 +5,7 @@ use std::{
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash},
 };
 
-use crate::{
+use crate::json::{
     Error, LEVELS, ensure_stack,
     mismatch::Scalar,
     scan::{Cursor, Number, is_base64, non_finite_in, number_in},

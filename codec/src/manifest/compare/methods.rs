@@ -1,7 +1,7 @@
 //! Compares methods: calls between two builds, stored calls and answers, and the calls of deployed clients.
 
 use super::values::Flow;
-use crate::{
+use crate::manifest::{
     Absent, Field, Grain, Manifest, Method, Report,
     Severity::{Breaking, Note},
     Shape,

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{Manifest, ManifestError, compare};
+use crate::manifest::{Manifest, ManifestError, compare};
 
 /// Format 1. Games keep such files, so every later build must read it.
 const GOLDEN: &str = r#"{"millet_manifest":1,"build":"1.0","types":{"H":{"routing":{"key":"int","shards":4},"versions":[1,1],

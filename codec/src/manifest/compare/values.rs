@@ -1,6 +1,6 @@
 //! What a misfit of two shapes means, by who writes the value and who reads it.
 
-use crate::{
+use crate::manifest::{
     Report,
     Severity::{self, Breaking, Note, Unjudged},
     Shape,

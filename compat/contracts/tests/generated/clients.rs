@@ -6,7 +6,7 @@ use millet::rt::{
     ClientMark::{Any, Joined, Left, Open, Own},
     Event, Method, Service, ServiceInfo,
 };
-use millet_gateway::{Interfaces, JsonMethod};
+use millet_ports::api::{Interfaces, JsonMethod};
 
 use crate::channel::{ChannelService, Promise, Said, channel};
 
@@ -21,7 +21,7 @@ fn made(file: &str) -> String {
 
 /// `cargo xtask bless` writes the files anew.
 fn assert_golden(file: &str, made: &str) {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden").join(file);
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../stub-gen/tests/golden").join(file);
     if millet_testkit::is_blessing() {
         fs::write(&golden, made).expect("written");
     }

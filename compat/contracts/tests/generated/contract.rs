@@ -3,7 +3,7 @@
 
 /// As a user's crate has it.
 pub mod arena {
-    include!("../../../tests/golden/arena.rs");
+    include!("../../../../stub-gen/tests/golden/arena.rs");
 }
 
 use arena::{Duel, DuelGrain, DuelMsg, DuelRef, Report, StrikeRequest, duel, strike_request::Aim};

@@ -10,7 +10,7 @@ use millet::{
         marks::{Fingerprint, Marks, OnceMark, TransactionMark},
     },
 };
-use millet_gateway::{Interfaces, JsonMethod};
+use millet_ports::api::{Interfaces, JsonMethod};
 use serde::{Deserialize, Serialize};
 
 use crate::shop::{Till, till};

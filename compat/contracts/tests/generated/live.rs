@@ -10,11 +10,11 @@ use millet::{
     rt::{CallError, ErrorKind, ServiceInfo},
     world::{OsClock, OsEntropy},
 };
-use millet_gateway::{Api, Interfaces, router};
+use millet_ports::api::{Api, Interfaces, router};
 use serde::{Deserialize, Serialize};
 
 pub mod arena {
-    include!("../../../tests/golden/arena.rs");
+    include!("../../../../stub-gen/tests/golden/arena.rs");
 }
 use arena::{Duel, DuelGrain, Report, StrikeRequest, duel};
 

@@ -5,7 +5,7 @@ mod aliases;
 mod channel;
 mod clients;
 mod contract;
-#[path = "../../../macros/src/example.rs"]
+#[path = "../../../../stub-gen/macros/src/example.rs"]
 mod example;
 mod features;
 mod fingerprints;

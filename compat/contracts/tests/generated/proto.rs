@@ -83,7 +83,7 @@ fn comments_keep_their_indentation() {
 /// `cargo xtask bless` writes the files anew.
 #[test]
 fn generated_code_is_the_golden_one() {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../stub-gen/tests/golden");
     for file in ["arena.rs", "arena.descriptors.bin"] {
         let made = fs::read(Path::new(OUT).join("arena").join(file)).expect("generated");
         if millet_testkit::is_blessing() {

@@ -12,7 +12,7 @@ use millet::{
     rt::{Bytes, Method, ServiceInfo, codec},
     testing::*,
 };
-use millet_gateway::{Interfaces, JsonMethod};
+use millet_ports::api::{Interfaces, JsonMethod};
 
 const LATER: Duration = Duration::from_secs(20);
 

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use millet::{client::Client, prelude::*, rt::ServiceInfo};
-use millet_gateway::Interfaces;
+use millet_ports::api::Interfaces;
 use prost_reflect::{
     DescriptorPool,
     prost::Message as _,

@@ -23,7 +23,7 @@ struct Watch {
     request: Value,
     /// The repeated request that waits for its answer.
     asked: Option<Id>,
-    value: Option<millet_patch::Value>,
+    value: Option<millet_codec::patch::Value>,
     show: Box<dyn FnMut(Result<Value, Failure>) + Send>,
 }
 
@@ -91,7 +91,7 @@ impl Views {
         let Some((id, part, payload)) = packet::read(body) else { return };
         let Some(watch) = self.all.get_mut(&id) else { return };
         watch.value = match (part, watch.value.take()) {
-            (Part::Snapshot, _) => millet_patch::Value::from_snapshot(payload).ok(),
+            (Part::Snapshot, _) => millet_codec::patch::Value::from_snapshot(payload).ok(),
             (Part::Patch, old) => old.and_then(|old| old.apply(payload).ok()),
             (Part::Failure, _) => {
                 return (watch.show)(Err(failure(&serde_json::from_slice(payload).unwrap_or_default())));

@@ -1,4 +1,4 @@
-//! Gives a connection any bytes, for `testkit/fuzz`. Every token is valid, every login is admitted, and every call
+//! Gives a connection any bytes, for `proof/fuzz`. Every token is valid, every login is admitted, and every call
 //! returns its arguments, so the decoders behind a login are reached too.
 
 use std::{sync::Arc, time::Duration};

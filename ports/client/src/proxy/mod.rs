@@ -5,7 +5,7 @@
 
 mod header;
 
-pub use millet_rules::Proxies;
-pub(crate) use millet_rules::{Network, mapped};
+pub use millet_core::gateway::Proxies;
+pub(crate) use millet_core::gateway::{Network, mapped};
 
 pub use self::header::{Header, read_header};

@@ -87,7 +87,7 @@ impl Message {
     /// # Errors
     /// `BadArgument` for a name that is empty, over 255 bytes or begins with `millet.`; `TooLarge` for the body.
     pub fn new(name: &str, json: &str) -> Result<Self, ErrorKind> {
-        Self::unquoted(name, &millet_json::quote_long_integers(json))
+        Self::unquoted(name, &millet_codec::json::quote_long_integers(json))
     }
 
     /// As [`Message::new`], but long integers stay numbers. For an outbox, which quotes them when they are fetched.

@@ -9,8 +9,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_codec::patch::{Error, Members};
 use millet_core::{GrainId, RequestId, map::HashMap};
-use millet_patch::{Error, Members};
 use parking_lot::Mutex;
 
 use super::failure;

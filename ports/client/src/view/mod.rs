@@ -2,7 +2,7 @@
 //!
 //! A view is a value that a grain computes and clients watch. Only its latest state matters, so it needs no replay buffer of
 //! messages. It travels as a snapshot and then as patches (delta encoding). A client that is too far behind gets a new
-//! snapshot. A gateway passes both on without parsing them. `ports/views` is the grain's side.
+//! snapshot. A gateway passes both on without parsing them. `system-grains/src/views` is the grain's side.
 //!
 //! The gateway is a cache with invalidation. It sends a [`Read`], and the grain's node answers with the current version.
 //! When the value changes, that node sends one [`Changed`], which carries no data, and the gateway reads again. A lost

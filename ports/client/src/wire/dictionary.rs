@@ -1,6 +1,6 @@
 //! pomelo's route dictionary: two bytes in place of a route or an event's name.
 
-use millet_rules::Dictionary;
+use millet_core::gateway::Dictionary;
 
 use super::{CODED, Data, Kind, put_packet, take_id};
 use crate::Reason;

@@ -28,8 +28,7 @@ mod text;
 mod upgrade;
 
 use bytes::{Buf as _, BytesMut};
-
-pub(crate) use millet_rules::Dictionary;
+pub(crate) use millet_core::gateway::Dictionary;
 
 pub(crate) use self::{
     dictionary::{put_coded_push, read_coded},
@@ -44,7 +43,7 @@ use crate::Reason;
 /// A packet's type and its length.
 const HEAD_BYTES: usize = 4;
 /// A route has one byte for its length.
-pub const ROUTE_BYTES: usize = millet_rules::ROUTE_BYTES;
+pub const ROUTE_BYTES: usize = millet_core::gateway::ROUTE_BYTES;
 /// Routes that begin so are the gateway's own.
 pub const OWN_ROUTES: &str = "millet.";
 /// The body of a heartbeat that wants an answer at once, between a gateway and our own clients.

@@ -9,7 +9,7 @@ use millet_proto::status::{GRAIN, KIND, details_of, from_status, retry_after, to
 use serde_json::{Value, json};
 use tonic::{Code, Status, body::Body};
 
-use crate::{headers::Form, json::error_to_json};
+use crate::api::{headers::Form, json::error_to_json};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 

@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use tonic::Code;
 
 use super::{Unframed, answer::Failure};
-use crate::headers::{FORM, Form, HOW, KEY, KEY_BIN};
+use crate::api::headers::{FORM, Form, HOW, KEY, KEY_BIN};
 
 /// Connect's deadline, in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";

@@ -163,7 +163,7 @@ impl ServerCertVerifier for Hashes {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let is_known = self.0.contains(&crate::certificate::hash(shown));
+        let is_known = self.0.contains(&crate::webtransport::certificate::hash(shown));
         is_known.then(ServerCertVerified::assertion).ok_or_else(|| Error::General("another hash".into()))
     }
 

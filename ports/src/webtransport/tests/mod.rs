@@ -180,7 +180,7 @@ async fn the_clients_certificate_is_shown_and_reloaded_beside_a_plaintext_port()
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         std::fs::write(&cert, made.cert.pem()).unwrap();
         std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
-        json!([crate::certificate::hash(made.cert.der())])
+        json!([crate::webtransport::certificate::hash(made.cert.der())])
     };
     (config.security.client_cert_file, config.security.client_key_file) = (cert.clone(), key.clone());
     (config.security.client_plaintext, config.node.client_webtransport_advertise) = (true, ORIGIN.into());

@@ -16,7 +16,7 @@ use millet_core::{
     AppError, BootTime, BoxFuture, Call, CallError, Caller, Clock, ErrorKind, Key, KeyKind, MethodId,
     MethodInfo, Outcome, PlatformError, Refusal, ServiceInfo, world::Entropy,
 };
-use millet_gateway::{Api, Health, Interfaces, router};
+use millet_ports::api::{Api, Health, Interfaces, router};
 use tokio::sync::Notify;
 use tonic::transport::{Channel, Server};
 

@@ -1,4 +1,4 @@
-//! What a program can see of the queue of commits (Q1 to Q11 in testkit/guarantees.md).
+//! What a program can see of the queue of commits (Q1 to Q11 in proof/guarantees.md).
 
 use std::collections::BTreeMap;
 

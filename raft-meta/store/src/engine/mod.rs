@@ -7,6 +7,12 @@
 //! - sled is a cache of snapshot file and log (R19). Unless it is unchanged since a clean close, it starts empty.
 //! - redb has checkpoints (S1–S3). It starts from the last one, after a crash too, unless it is damaged.
 //!
+//! ```plain
+//! log          entries 901 to 1000
+//! redb         has a checkpoint at entry 950: a restart applies 951 to 1000
+//! sled         is not trusted after a crash: a restart loads the snapshot at 900, and applies 901 to 1000
+//! ```
+//!
 //! Invariants:
 //!
 //! - [`Engine::apply`] changes the rows and the mark together, or neither.

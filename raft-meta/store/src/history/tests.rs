@@ -9,10 +9,10 @@ use millet_core::{
     BootTime, Clock, GrainId, GrainType, Grant, Revision, SessionId, ShardId, limits,
     model::{Ownership, ShardState},
 };
-use millet_state::group::{ApplyEntry, GroupMachine};
 
 use super::*;
 use crate::{
+    group::{ApplyEntry, GroupMachine},
     machine::{
         Command, Init, MemberStep, Op, OpResult, Reply, Secret, ShardSet, Transition,
         tests::{Rig, acquire, decl, key, move_to, node, realm, release, ty},

@@ -1,5 +1,8 @@
 //! The `state` group's machine: grain state with fencing tokens and versions, over an [`Engine`].
 //!
+//! This is the built-in store, which lets a cluster keep state without a database. `raft-meta` replicates it. Grains
+//! reach it, like every store, through the trait `millet_core::store::StateStore`.
+//!
 //! A grain's former owner may be paused or cut off, and its write may arrive at any later time. So each state has a
 //! *floor*: the lowest token that may still use it. An activation first *opens* the state, which reads it and raises
 //! the floor in one step. The owner of a shard raises one floor for all its grains.

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use millet_state::{
+use millet_store::{
     group::SnapshotSource,
     state::{StateSurvey, recover, survey},
 };

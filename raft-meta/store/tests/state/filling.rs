@@ -13,7 +13,7 @@ use millet_core::{
     store::{Stored, Version},
 };
 use millet_proto::state::{Done, Op};
-use millet_state::{group::GroupMachine, state::StateGroup};
+use millet_store::{group::GroupMachine, state::StateGroup};
 use millet_testkit::SimDisk;
 
 use crate::state::{

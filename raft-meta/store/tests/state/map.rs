@@ -5,7 +5,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use millet_state::engine::Put;
+use millet_store::engine::Put;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_state::engine::Put;
+use millet_store::engine::Put;
 use proptest::{collection::vec, prelude::*};
 
 use super::*;

@@ -25,7 +25,6 @@ use std::{
     time::Duration,
 };
 
-use crate::real;
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId,
@@ -33,13 +32,15 @@ use millet_core::{
     world::{Disk, DiskFile},
 };
 use millet_proto::state::{Done, Op};
-use millet_state::{
+use millet_store::{
     engine::{self, Engine, EngineKind, Memtable, RedbEngine},
     group::{Applied, ApplyEntry, GroupMachine},
     state::{StateCommand, StateGroup, StateReader, StateReply, StateResult},
 };
 use millet_testkit::{Cut, SimDisk};
 use parking_lot::Mutex;
+
+use crate::real;
 
 const CACHE: u64 = 16 << 20;
 

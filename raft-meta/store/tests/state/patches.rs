@@ -1,7 +1,7 @@
 //! Patches in the log: they give what whole values give, also when their base is gone or damaged.
 
 use millet_core::store::Change;
-use millet_state::state::{PackedOp, needs_whole_values};
+use millet_store::state::{PackedOp, needs_whole_values};
 use proptest::{collection::vec, prelude::any};
 
 use super::{

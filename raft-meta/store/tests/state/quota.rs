@@ -1,7 +1,7 @@
 //! Compression, the count of stored bytes, and the quota.
 
 use millet_core::store::{Change, Outgoing, RowRange, TableHeader, erase};
-use millet_state::state::is_over_quota;
+use millet_store::state::is_over_quota;
 
 use super::{
     conformance::OneReplica,

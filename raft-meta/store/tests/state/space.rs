@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::world::Disk;
-use millet_state::engine::{Engine, RedbEngine, SledEngine};
+use millet_store::engine::{Engine, RedbEngine, SledEngine};
 use millet_testkit::SimDisk;
 
 /// Its file would stay as long as it has ever been.

@@ -2,7 +2,7 @@
 
 use millet_core::store::{Change, Commit, MoveSource, Outgoing, Part, RowRange};
 use millet_proto::state::{Found, Query};
-use millet_state::state::{recover, survey};
+use millet_store::state::{recover, survey};
 
 use super::{conformance::OneReplica, map::opened, *};
 

@@ -2,7 +2,7 @@
 //! drops their unknown fields.
 
 use bytes::Bytes;
-use millet_json::versioned;
+use millet_codec::json::versioned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{moved_rows::RowId, slots::Slot};

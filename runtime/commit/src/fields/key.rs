@@ -3,8 +3,8 @@
 use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
+use millet_codec::json::Form;
 use millet_core::{limits, store::KeyPart};
-use millet_json::Form;
 
 /// The key of a table: an integer, a `String`, a tuple of keys, or your own struct after [`row_key!`](crate::row_key).
 /// Rows are in the order of their keys' parts: numbers by value, texts byte by byte.
@@ -118,7 +118,9 @@ pub(crate) fn show(key: &[u8]) -> String {
     let parts = KeyPart::decode(key).into_iter().flatten().map(|part| match part {
         KeyPart::Negative(number) => number.to_string(),
         KeyPart::Unsigned(number) => number.to_string(),
-        KeyPart::Text(text) => millet_json::write(&text, Form::Stored).expect("every text has a JSON form"),
+        KeyPart::Text(text) => {
+            millet_codec::json::write(&text, Form::Stored).expect("every text has a JSON form")
+        }
     });
     format!("[{}]", parts.collect::<Vec<_>>().join(","))
 }

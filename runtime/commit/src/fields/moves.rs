@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use millet_json::{
+use millet_codec::json::{
     Kept,
     known::{Known, is_in_message},
     versioned,

@@ -6,14 +6,14 @@
 use std::{any::Any, collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use millet_codec::json::{
+    Kept,
+    known::{Known, has_id},
+};
 use millet_core::{
     error::beginning,
     limits,
     store::{RowChange, TableHeader, Version},
-};
-use millet_json::{
-    Kept,
-    known::{Known, has_id},
 };
 
 use crate::fields::{
@@ -431,8 +431,8 @@ impl Rows {
     pub(crate) fn summary(&self, limit: usize) -> Result<String, String> {
         let mut json = format!(r#"{{"millet.rows":{}"#, self.len);
         for (key, row) in self.held.iter().take(SHOWN_ROWS) {
-            let key =
-                millet_json::write(&key::show(key), millet_json::Form::Stored).map_err(|e| e.to_string())?;
+            let key = millet_codec::json::write(&key::show(key), millet_codec::json::Form::Stored)
+                .map_err(|e| e.to_string())?;
             if row.json.is_empty() || json.len() + key.len() + row.json.len() + ",:}".len() > limit {
                 break;
             }

@@ -8,12 +8,12 @@ use std::{
     },
 };
 
-use millet_core::store::StateStore;
-use millet_json::{
+use millet_codec::json::{
     Kept,
     known::{has_id, is_same},
     versioned,
 };
+use millet_core::store::StateStore;
 use parking_lot::{Mutex, RwLock};
 
 use super::{drops::Drops, versions::Versions};

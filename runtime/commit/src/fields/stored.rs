@@ -1,6 +1,6 @@
 //! A state's stored form, and the advice given when a stored value does not fit its type.
 //!
-//! The form is `millet_json`'s: a state is saved only if it can be loaded again and is the same, and fields that
+//! The form is `codec/src/json`'s: a state is saved only if it can be loaded again and is the same, and fields that
 //! only another build knows stay in it.
 
 use std::{
@@ -12,8 +12,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_codec::json::{Error, Kept, Loaded, versioned};
 use millet_core::store::TableHeader;
-use millet_json::{Error, Kept, Loaded, versioned};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::fields::{
@@ -61,7 +61,7 @@ impl Slot {
         value: &T,
         kept: Option<&Kept>,
     ) -> Result<(Bytes, Option<Kept>), String> {
-        let saved = millet_json::save(value, kept).map_err(|e| {
+        let saved = millet_codec::json::save(value, kept).map_err(|e| {
             format!(
                 "state {:?} is not saved, because it could not be loaded again: {}; what this turn changed is lost",
                 self.name, self.quote(e)
@@ -76,11 +76,11 @@ impl Slot {
     /// Parses a stored value, and upgrades it.
     pub fn decode<T: RowValue>(&self, stored: &[u8]) -> Result<Loaded<T>, String> {
         let loaded = if self.builds.versions.get().is_none() && versioned::split(stored).0 == 1 {
-            millet_json::load(stored)
+            millet_codec::json::load(stored)
         } else {
             self.check_versions(Type::of::<T>())?;
             let (json, lost) = self.upgraded(stored)?;
-            millet_json::load(&json)
+            millet_codec::json::load(&json)
                 .map(|Loaded { value, kept }| Loaded { value, kept: Kept::with_lost(kept, lost) })
         };
         if let Ok(Loaded { kept: Some(kept), .. }) = &loaded {
@@ -195,7 +195,7 @@ impl Slot {
     pub fn show<T: RowValue>(&self, value: &T, kept: Option<&Kept>, limit: usize) -> Result<String, String> {
         let version = *self.versions().end();
         let limit = limit.saturating_sub(versioned::join(version, String::new()).len());
-        let json = millet_json::show(value, kept, limit);
+        let json = millet_codec::json::show(value, kept, limit);
         Ok(versioned::join(version, json.map_err(|e| format!("state {:?} is not shown: {e}", self.name))?))
     }
 }
@@ -235,9 +235,9 @@ fn advice(error: &Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::{collections::BTreeSet, sync::Arc};
+
     use serde::{Deserialize, Serialize};
-    use std::collections::BTreeSet;
-    use std::sync::Arc;
 
     use super::*;
 

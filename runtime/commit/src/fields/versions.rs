@@ -8,7 +8,7 @@ use std::{
     panic::Location,
 };
 
-use millet_json::{Error, Loaded, known::is_same, load, save, versioned};
+use millet_codec::json::{Error, Loaded, known::is_same, load, save, versioned};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The names of unknown fields, which no function of the user can pass on.

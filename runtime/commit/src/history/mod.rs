@@ -21,7 +21,7 @@
 //!
 //! `entry.rs` has the stored rows, and `patch.rs` the delta encoding. `recorder.rs` builds the history's part of a commit,
 //! from the turns in `causes.rs` and the old values from `reading.rs`. `published.rs` is an entry as a topic gets it.
-//! `journal.rs` is the state of one activation, to which the crate's `recording` connects all this. The crate `millet-data`
+//! `journal.rs` is the state of one activation, to which the crate's `recording` connects all this. `system-grains/src/data`
 //! reads the table.
 
 pub(crate) mod causes;

@@ -1,4 +1,4 @@
-//! The decisions of this crate, as pure code without clock, store or task. The models of `testkit/model` run this same code.
+//! The decisions of this crate, as pure code without clock, store or task. The models of `proof/model` run this same code.
 //!
 //! | subject | modules |
 //! |---|---|

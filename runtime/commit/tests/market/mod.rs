@@ -19,7 +19,7 @@ use millet::{
     prelude::*,
     testing::{Cluster, CrashAt, StoreFault, Writes, eventually, grain_id, pass},
 };
-use millet_data::{
+use millet_system_grains::data::{
     HistoryOf,
     history::{Filter, Point},
 };

@@ -5,8 +5,8 @@ use std::{
     task::{Context, Poll, ready},
 };
 
+use millet_codec::json::named::skipped;
 use millet_core::{BootTime, BoxFuture, CallError, MethodInfo, Outcome, PlatformError, marks::Marks};
-use millet_json::named::skipped;
 
 use super::{AnyRef, Target};
 use crate::calling::{

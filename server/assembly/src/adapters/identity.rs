@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use millet_core::{BoxFuture, SessionId, SessionLease};
 use millet_directory::{Directory, Liveness};
-use millet_peer::Identity;
+use millet_ports::peer::Identity;
 
 /// [`Identity`] over a directory; does not keep it alive.
 pub struct DirectoryIdentity(pub Weak<Directory>);

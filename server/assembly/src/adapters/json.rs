@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use millet_core::CallError;
-use millet_gateway::JsonCall;
+use millet_ports::api::JsonCall;
 
 /// Calls any grain whose interface this node knows, by name and with JSON. Every grain can have it:
 /// `c.resource::<JsonCaller>()`.
 #[derive(Clone)]
-pub struct JsonCaller(pub(crate) millet_gateway::JsonCaller);
+pub struct JsonCaller(pub(crate) millet_ports::api::JsonCaller);
 
 impl JsonCaller {
     /// Calls `service`/`key`, `method` as declared, with a JSON object (empty: no arguments); the result

@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use millet_config::SecuritySettings;
 use millet_core::{SessionId, SessionLease};
-use millet_world::inherited;
+use millet_world::{config::SecuritySettings, inherited};
 
 use crate::launcher::{Papers, Registration, Said};
 

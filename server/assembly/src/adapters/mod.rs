@@ -17,13 +17,13 @@ pub mod shard_stores;
 #[cfg(feature = "cluster")]
 pub use millet_admin::{http, service as admin};
 #[doc(inline)]
-pub use millet_peer as peer;
+pub use millet_ports::peer;
 #[cfg(feature = "cluster")]
-pub use millet_security::access;
+pub use millet_ports::security::access;
 
 /// Binding ports and serving on them.
 pub mod listen {
     #[cfg(feature = "cluster")]
     pub use millet_admin::serving::{Admin, admin, admin_server};
-    pub use millet_listen::*;
+    pub use millet_ports::listen::*;
 }

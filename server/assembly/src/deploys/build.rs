@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeSet, sync::OnceLock};
 
-use millet_core::{ClientMark, Key, KeyKind, MethodInfo, model::Ownership};
-use millet_manifest::{
+use millet_codec::manifest::{
     Absent, Field, Grain, Manifest, ManifestError, Method, Report, Routing, Severity, Shape, Stage, Tracer,
     compare,
 };
+use millet_core::{ClientMark, Key, KeyKind, MethodInfo, model::Ownership};
 use millet_runtime::{
     RuntimeBuilder,
     declared::{Declared, Program},
 };
-use millet_topics::Registry;
+use millet_system_grains::topics::Registry;
 
 use super::protobuf;
 

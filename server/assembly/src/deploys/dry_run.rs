@@ -2,14 +2,16 @@
 
 use std::{collections::BTreeMap, mem::take};
 
+use millet_codec::manifest::{Report, Severity, Stage, is_system};
 use millet_core::{GrainId, Service as _, store::Version};
-use millet_data::evidence::{Call, Content, Value};
-use millet_manifest::{Report, Severity, Stage, is_system};
 use millet_runtime::{
     commit::fields::{field::Field, stored::panic_as_error},
     declared::Declared,
 };
-use millet_topics::outside::PartitionService;
+use millet_system_grains::{
+    data::evidence::{Call, Content, Value},
+    topics::outside::PartitionService,
+};
 
 use super::build::{Build, made_up_key};
 

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use millet_client::{BadAddress, Tls, is_loopback};
+use millet_codec::manifest::{ManifestError, Report, Routing, check_same_game, is_system};
 use millet_core::{Address, GrainType, KeyKind, Secret, Service as _, address, limits, world::Entropy as _};
-use millet_data::evidence;
-use millet_manifest::{ManifestError, Report, Routing, check_same_game, is_system};
 use millet_proto::admin::{
     ExportDataRequest, ExportDataResponse, ExportWorkRequest, ExportWorkResponse, Kind, ListKindsRequest,
     ListKindsResponse, ListManifestsRequest, ListManifestsResponse, ListShardsRequest, ListShardsResponse,
 };
-use millet_topics::outside::PartitionService;
+use millet_system_grains::{data::evidence, topics::outside::PartitionService};
 use millet_world::OsEntropy;
 use prost_reflect::prost::{Message, Name};
 use tonic::{

@@ -1,4 +1,4 @@
-//! Checks a build before it runs (G12). The package `millet-manifest` has the comparison itself.
+//! Checks a build before it runs (G12). `codec/src/manifest` has the comparison itself.
 //!
 //! - `build`: makes a program's manifest, with `protobuf` for contracts. `dry_run`: decodes stored data with its types.
 //! - `live`: the check against a running cluster. `command`: its flags and output. `start`: the check at a node's start.

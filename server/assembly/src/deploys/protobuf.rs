@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_manifest::{Absent, Field, Method, Shape};
+use millet_codec::manifest::{Absent, Field, Method, Shape};
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
 
 /// Sets the shapes of a service's methods. Those that the descriptors lack stay unknown.

@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
+use millet_codec::manifest::{Finding, Report, Severity, check_same_game, is_system};
 use millet_core::{BoxFuture, Clock, GrainType, NodeId, Revision, store::StateStore};
-use millet_data::{Stores, evidence};
 use millet_directory::{Directory, Left};
-use millet_manifest::{Finding, Report, Severity, check_same_game, is_system};
-use millet_peer::Transport;
+use millet_ports::peer::Transport;
 use millet_runtime::Runtime;
+use millet_system_grains::data::{Stores, evidence};
 
 use super::{
     build::{Build, Running, routing},

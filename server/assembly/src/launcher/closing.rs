@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use millet_ports::security::Security;
 use millet_raft_meta::client::{ClientOptions, MetaClient, MetaError};
-use millet_security::Security;
 use millet_world::{Dial, World};
 
 use super::message::Registration;

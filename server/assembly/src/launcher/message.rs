@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use millet_config::SecuritySettings;
 use millet_core::SessionId;
+use millet_world::config::SecuritySettings;
 use serde::{Deserialize, Serialize};
 
 /// One message from a node to its launcher.

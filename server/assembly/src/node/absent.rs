@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use millet_config::Config;
-use millet_world::World;
+use millet_world::{World, config::Config};
 use tonic::service::Routes;
 
 use super::{

@@ -6,15 +6,19 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use millet_config::{Config, SecuritySettings, ports::PortId};
 use millet_core::{BoxFuture, SessionLease, limits, model::NodeInfo};
 use millet_directory::{Directory, KeeperSettings, Residents};
-use millet_listen::{inner, serve_accepted};
-use millet_peer::{Transport, TransportConfig};
+use millet_ports::{
+    listen::{inner, serve_accepted},
+    peer::{Transport, TransportConfig},
+    security::Security,
+};
 use millet_raft_meta::AddressBook;
 use millet_runtime::Runtime;
-use millet_security::Security;
-use millet_world::{Placed, World};
+use millet_world::{
+    Placed, World,
+    config::{Config, SecuritySettings, ports::PortId},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -29,12 +33,14 @@ use super::{
     stores::{MakeLink, Memory, Replicated, Stores},
     trim,
 };
-use crate::adapters::{
-    identity::DirectoryIdentity,
-    keeper,
-    launcher::{Launcher, Reports},
+use crate::{
+    adapters::{
+        identity::DirectoryIdentity,
+        keeper,
+        launcher::{Launcher, Reports},
+    },
+    deploys::start::StartCheck,
 };
-use crate::deploys::start::StartCheck;
 
 /// Open streams have this long to end when a listener stops.
 pub(super) const LISTENER_GRACE: Duration = Duration::from_millis(500);
@@ -57,7 +63,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     #[cfg(feature = "tls")]
     {
         // Made before the network is wrapped for peers. It comes first, so that a program's own replaces it.
-        let https = millet_security::https::Https::new(&world);
+        let https = millet_ports::security::https::Https::new(&world);
         hosting.steps.insert(0, Box::new(|runtime| runtime.resource(https)));
     }
     let mut polled =
@@ -200,7 +206,7 @@ fn serve(
     if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(PortId::Client)) {
         #[cfg(feature = "webtransport")]
         if let Some((socket, _)) = ports.webtransport.take() {
-            let options = millet_webtransport::Options {
+            let options = millet_ports::webtransport::Options {
                 gateway: clients.gateway.clone(),
                 port: port.clone(),
                 tls: node.security.client_tls(),
@@ -208,7 +214,7 @@ fn serve(
                 heartbeat: Duration::from_millis(node.config.node.client_heartbeat_ms),
                 closing: clients.closing.clone(),
             };
-            millet_webtransport::serve(world, socket, options)
+            millet_ports::webtransport::serve(world, socket, options)
                 .map_err(|source| StartError::System { what: "WebTransport", source })?;
         }
         clients.serve(world, port, listener);
@@ -232,7 +238,7 @@ fn start_check(
         transport: transport.clone(),
         runtime: Arc::downgrade(&parts.runtime),
         store: parts.named.default.clone(),
-        stores: millet_data::stores(&parts.runtime.detached()),
+        stores: millet_system_grains::data::stores(&parts.runtime.detached()),
         running: Box::new(move || outside.running()),
         warns,
         verdict: parts.verdict.clone(),

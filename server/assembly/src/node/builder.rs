@@ -6,12 +6,13 @@ mod shards;
 
 use std::{any::TypeId, path::Path, sync::Arc, time::SystemTime};
 
-use millet_config::Config;
 use millet_core::{Method, Refusal, Service, labels, store::StateStore};
 use millet_edge::middleware::{Middleware, PushMiddleware};
 use millet_runtime::{BuildError, Grain, Grains, Routed, RuntimeBuilder, hooks::TurnHook};
 use millet_world::{
-    RealDisk, Spare, Tasks, World, network_pool, os,
+    RealDisk, Spare, Tasks, World,
+    config::Config,
+    network_pool, os,
     signals::{Ending, Endings},
 };
 
@@ -119,7 +120,7 @@ impl NodeBuilder {
     /// of `UNKNOWN` and HTTP 500. The error itself stays as it is. This neither hosts nor offers `S`.
     #[must_use]
     pub fn error_codes<S: Service, E: serde::de::DeserializeOwned + Into<Refusal>>(mut self) -> Self {
-        let code_of: millet_gateway::CodeOf =
+        let code_of: millet_ports::api::CodeOf =
             |json| serde_json::from_value(json).ok().map(E::into).map(|it: Refusal| it.code);
         self.plan.hosting.error_codes.push((S::NAME, code_of));
         self

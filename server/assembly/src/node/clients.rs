@@ -3,16 +3,17 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
-use millet_config::{NodeSettings, ports::PortId};
 use millet_directory::Directory;
 use millet_edge::{
     budget::Budget,
     listen::{Deps, Gateway, Settings},
     routes::Routes,
 };
-use millet_listen::Port;
-use millet_security::Security;
-use millet_world::{Incoming, Listener, World};
+use millet_ports::{listen::Port, security::Security};
+use millet_world::{
+    Incoming, Listener, World,
+    config::{NodeSettings, ports::PortId},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
 
@@ -70,7 +71,8 @@ impl Clients {
     /// The file of its rules, if the settings name one.
     pub(super) fn rules_file(&self, node: &NodeSettings) -> Option<Polled> {
         let (gateway, path) = (self.gateway.clone(), &node.client_rules_file);
-        let apply = move |text: &str| millet_config::client_rules(text).map(|rules| gateway.set_rules(rules));
+        let apply =
+            move |text: &str| millet_world::config::client_rules(text).map(|rules| gateway.set_rules(rules));
         (!path.is_empty()).then(|| Polled::new(path.into(), Box::new(apply)))
     }
 

@@ -2,10 +2,8 @@
 
 use std::io;
 
-use millet_config::ConfigError;
-use millet_listen::BindError;
-use millet_security::SecurityError;
-use millet_world::signals::Ending;
+use millet_ports::{listen::BindError, security::SecurityError};
+use millet_world::{config::ConfigError, signals::Ending};
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +36,7 @@ pub enum StartError {
     Database(String),
     /// The grains' interfaces cannot be offered to callers.
     #[error(transparent)]
-    Interfaces(#[from] millet_gateway::InterfaceError),
+    Interfaces(#[from] millet_ports::api::InterfaceError),
     /// The admin services' own descriptors.
     #[cfg(feature = "cluster")]
     #[error("reflection: {0}")]

@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
-use millet_config::ConfigError;
 use millet_core::{text, world::Disk};
 use millet_world::{
     World,
+    config::ConfigError,
     file_status::{FileStatus, FileStatuses},
 };
 use parking_lot::RwLock;

@@ -35,9 +35,9 @@ pub fn waits_for(directory: &Directory, member: Option<&Member>) -> Option<Strin
 /// Where readiness is told.
 pub(super) enum Reporter {
     /// Over gRPC: on the API listener the node and every interface, on the admin listener the node.
-    Grpc(millet_grpc::Health),
+    Grpc(millet_ports::grpc::Health),
     /// The admin listener over HTTP.
-    Http(Arc<millet_listen::Signs>),
+    Http(Arc<millet_ports::listen::Signs>),
 }
 
 impl Reporter {

@@ -9,7 +9,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_config::NodeSettings;
 use millet_core::{
     AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits,
     marks::{Audience, Marks},
@@ -21,9 +20,9 @@ use millet_edge::{
     budget::Budget,
     routes::{Codec, Routes},
 };
-use millet_gateway::{InterfaceError, Interfaces, JsonMethod, KeyOf};
+use millet_ports::api::{InterfaceError, Interfaces, JsonMethod, KeyOf};
 use millet_runtime::{Grains, Routed, RuntimeBuilder, Site};
-use millet_world::file_status::FileStatuses;
+use millet_world::{config::NodeSettings, file_status::FileStatuses};
 
 use super::{StartError, console_page::ConsolePage, files::Polled, shard_hooks::UnboundHook};
 use crate::deploys::build::Terms;
@@ -54,7 +53,7 @@ pub(super) struct Hosting {
     /// The interfaces whose methods learn who calls.
     pub(super) identified: Vec<&'static str>,
     /// Interface, and the function that gives its errors their status codes.
-    pub(super) error_codes: Vec<(&'static str, millet_gateway::CodeOf)>,
+    pub(super) error_codes: Vec<(&'static str, millet_ports::api::CodeOf)>,
     /// The versions that this node's calls need of interfaces whose grains it was not given.
     pub(super) versions: Vec<(&'static str, u32)>,
     /// Interface, method, and the function that finds the key in a call's arguments.
@@ -173,7 +172,7 @@ impl Hosting {
             }
         }
         for (service, view) in &self.views {
-            let added = routes.add_view(service, *view, millet_views::call_of);
+            let added = routes.add_view(service, *view, millet_system_grains::views::call_of);
             added.map_err(|e| InterfaceError { name: service.name.into(), why: e.to_string() })?;
         }
         Ok(routes)
@@ -183,11 +182,16 @@ impl Hosting {
     pub(super) fn views(
         &self,
         interfaces: &Interfaces,
-    ) -> Result<Vec<millet_views::Declared>, InterfaceError> {
+    ) -> Result<Vec<millet_system_grains::views::Declared>, InterfaceError> {
         let declared = self.views.iter().map(|&(ServiceInfo { name, .. }, (method, audience))| {
             let form = JsonMethod::new(interfaces, name, method)
                 .map_err(|e| InterfaceError { name: name.into(), why: e.to_string() })?;
-            Ok(millet_views::Declared { service: name, method, audience, codec: Box::new(Json(form)) })
+            Ok(millet_system_grains::views::Declared {
+                service: name,
+                method,
+                audience,
+                codec: Box::new(Json(form)),
+            })
         });
         declared.collect()
     }
@@ -202,8 +206,10 @@ impl Hosting {
         streams: &Arc<Budget>,
     ) -> RuntimeBuilder {
         let has_clients = self.has_clients() || node.is_gateway();
-        let builder =
-            self.steps.into_iter().fold(millet_data::install(builder), |builder, step| step(builder));
+        let builder = self
+            .steps
+            .into_iter()
+            .fold(millet_system_grains::data::install(builder), |builder, step| step(builder));
         let only_calls = node.is_gateway() && !node.has_role("worker");
         let mailbox_bytes = match usize::try_from(node.max_mailbox_bytes).unwrap_or(usize::MAX) {
             0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
@@ -228,9 +234,9 @@ impl Hosting {
         }
         if has_clients {
             let grace = Duration::from_millis(node.client_grace_ms);
-            builder =
-                millet_edge_grains::Shared::with_spawner(grace, streams.clone(), spawner).install(builder);
-            self.system_grains.insert("reminders", millet_reminders::install);
+            builder = millet_system_grains::players::Shared::with_spawner(grace, streams.clone(), spawner)
+                .install(builder);
+            self.system_grains.insert("reminders", millet_system_grains::reminders::install);
         }
         self.system_grains.values().fold(builder, |builder, install| install(builder))
     }

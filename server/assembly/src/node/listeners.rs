@@ -2,13 +2,17 @@
 
 use std::net::{SocketAddr, UdpSocket};
 
-use millet_config::{
-    NodeSettings,
-    ports::{ByPort, Opens, PortId},
+use millet_ports::{
+    listen::{Addresses, Port},
+    security::Security,
 };
-use millet_listen::{Addresses, Port};
-use millet_security::Security;
-use millet_world::{Listener, World};
+use millet_world::{
+    Listener, World,
+    config::{
+        NodeSettings,
+        ports::{ByPort, Opens, PortId},
+    },
+};
 
 use super::{StartError, proxied, webtransport};
 
@@ -48,7 +52,7 @@ impl Listeners {
             };
             let Some(wanted) = wanted else { continue };
             let net = security.net_at(id, &proxied::world_of(id, world, node));
-            let (listener, address) = millet_listen::bind(&*net, row.listen.key, wanted).await?;
+            let (listener, address) = millet_ports::listen::bind(&*net, row.listen.key, wanted).await?;
             security.check_at(id, row.listen.key, address)?;
             all.bound[id as usize] = Some(Bound { address, listener: Some(listener) });
         }

@@ -54,18 +54,17 @@ pub use error::StartError;
 pub use files::DataFile;
 pub use health::waits_for;
 pub use leave::Departure;
-use millet_config::Config;
 use millet_core::{
     CallError, Caller, NodeId,
     callee::{Addressable, IntoKey},
     store::Database,
 };
 use millet_directory::Directory;
-use millet_edge_grains::{RoomHandle, UserHandle};
-pub use millet_listen::{Addresses, Signs};
-use millet_peer::Transport;
+pub use millet_ports::listen::{Addresses, Signs};
+use millet_ports::peer::Transport;
 use millet_runtime::{Hosted, Many, Routed, Runtime, To};
-use millet_world::World;
+use millet_system_grains::players::{RoomHandle, UserHandle};
+use millet_world::{World, config::Config};
 #[cfg(feature = "cluster")]
 use outside::Outside;
 pub use plan::Plan;

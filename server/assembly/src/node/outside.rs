@@ -7,12 +7,16 @@ use millet_admin::{
     metrics::{ClientSources, Front, GatewaySources, Sources},
     service::{Admin, GrainCalls, Guard},
 };
-use millet_config::ports::{Door, PortId};
 use millet_core::{BoxFuture, limits};
-use millet_gateway::{Api, PlainPost};
-use millet_listen::{Port, Signs, pulse};
-use millet_security::access::Access;
-use millet_world::Listener;
+use millet_ports::{
+    api::{Api, PlainPost},
+    listen::{Port, Signs, pulse},
+    security::access::Access,
+};
+use millet_world::{
+    Listener,
+    config::ports::{Door, PortId},
+};
 use tonic::service::Routes;
 use tower::Layer as _;
 
@@ -97,7 +101,7 @@ impl Outside {
         ports: &Listeners,
     ) -> Result<[Reporter; 2], StartError> {
         let world = node.world;
-        let (health, service) = millet_grpc::health_service();
+        let (health, service) = millet_ports::grpc::health_service();
         let signs = Arc::<Signs>::default();
         world.spawner.spawn("pulse", Box::pin(pulse(Arc::downgrade(&signs), world.clock.clone())));
         let access = Access::new(port.name(), node.security.tokens());
@@ -122,7 +126,7 @@ impl Outside {
         let (name, stop) = (port.name(), node.stop.clone().cancelled_owned());
         node.pools.admin.spawn(
             name,
-            Box::pin(millet_listen::serve_service(port, service, listener, stop, LISTENER_GRACE)),
+            Box::pin(millet_ports::listen::serve_service(port, service, listener, stop, LISTENER_GRACE)),
         );
         Ok([Reporter::Grpc(health), Reporter::Http(signs)])
     }
@@ -147,7 +151,7 @@ fn serve_api(
     let service = service.ending_streams(api.closing.clone().cancelled_owned(), move |headers| {
         !tokens.bearer(headers).is_ok_and(|bearer| bearer.is_none_or(|bearer| bearer.role.calls()))
     });
-    let (routes, health) = millet_gateway::router(service.within(world.threads.memory()), true)?;
+    let (routes, health) = millet_ports::api::router(service.within(world.threads.memory()), true)?;
     let checked = access.layer(routes);
     let service = PlainPost::new(&config.node.api_origins).layer(checked);
     let port = port.with_age(Duration::from_millis(config.node.api_connection_age_ms));
@@ -155,7 +159,14 @@ fn serve_api(
     let serving = async move {
         // Signals the end also after a panic, so that a leave does not wait for ever.
         let _closed = api.closed.drop_guard();
-        millet_listen::serve_service(port, service, listener, api.closing.cancelled_owned(), API_GRACE).await;
+        millet_ports::listen::serve_service(
+            port,
+            service,
+            listener,
+            api.closing.cancelled_owned(),
+            API_GRACE,
+        )
+        .await;
     };
     pools.api.spawn("api listener", Box::pin(serving));
     Ok(Reporter::Grpc(health))
@@ -181,7 +192,7 @@ fn program_pages(node: &Assembly<'_>, ports: &Listeners) -> ProgramPages {
 /// Whether other machines reach a listener, at its bound or its advertised address.
 fn is_outside(advertised: &str, bound: Option<SocketAddr>) -> bool {
     let is_forwarded =
-        !advertised.is_empty() && !millet_client::is_loopback(millet_security::host(advertised));
+        !advertised.is_empty() && !millet_client::is_loopback(millet_ports::security::host(advertised));
     is_forwarded || bound.is_some_and(|addr| !addr.ip().is_loopback())
 }
 

@@ -3,17 +3,16 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use futures::FutureExt as _;
-use millet_config::Config;
 use millet_core::{BoxFuture, Caller, GrainType, model::NodeInfo, weight};
 use millet_directory::{Deps, Directory, DirectoryConfig, Owners, Residents, TypeConfig};
 use millet_edge::{budget::Budget, view::draft::Drafts};
-use millet_gateway::Interfaces;
-use millet_listen::Addresses;
-use millet_peer::Transport;
-use millet_runtime::commit::sweeps::{Report, Sweeper};
-use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps, declared::ManifestJson};
-use millet_security::Security;
-use millet_world::World;
+use millet_ports::{api::Interfaces, listen::Addresses, peer::Transport, security::Security};
+use millet_runtime::{
+    Runtime, RuntimeBuilder, RuntimeDeps,
+    commit::sweeps::{Report, Sweeper},
+    declared::ManifestJson,
+};
+use millet_world::{World, config::Config};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -100,7 +99,8 @@ impl Parts {
         let middleware = std::mem::take(&mut hosting.middleware);
         let builder = hosting.install(builder, &config.node, &world.threads, world.spawner.clone(), &streams);
         #[cfg(feature = "cluster")]
-        let builder = if builder.types().is_empty() { builder } else { millet_jobs::install(builder) };
+        let builder =
+            if builder.types().is_empty() { builder } else { millet_system_grains::jobs::install(builder) };
         let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
@@ -134,8 +134,12 @@ impl Parts {
         let owners: Arc<dyn Owners> = directory.clone();
         let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
-        let json =
-            JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
+        let json = JsonCaller(millet_ports::api::JsonCaller::new(
+            interfaces.clone(),
+            caller.clone(),
+            clock,
+            entropy,
+        ));
         let builder = builder.resource(json.clone()).resource(Report::default()).resource(Drafts::default());
         let (build, verdict) = (Arc::new(Build::new(terms, &builder)), Verdict::default());
         let described = build.clone();
@@ -146,8 +150,14 @@ impl Parts {
                 (world.clock.clone(), world.entropy.clone(), world.spawner.clone());
             let budget = clients::budget(&config.node);
             let drafts = runtime.resource().expect("the builder was given it");
-            let deps = millet_views::Deps { owners: directory.clone(), clock, entropy, spawner, budget };
-            runtime.commits().set_viewer(millet_views::viewer_with_parts(deps, drafts, views));
+            let deps = millet_system_grains::views::Deps {
+                owners: directory.clone(),
+                clock,
+                entropy,
+                spawner,
+                budget,
+            };
+            runtime.commits().set_viewer(millet_system_grains::views::viewer_with_parts(deps, drafts, views));
         }
         if let Some(routes) = &mut routes {
             middleware.into_iter().for_each(|add| add(routes, runtime.grains()));

@@ -10,10 +10,12 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use millet_config::{NodeSettings, ports::PortId};
 use millet_core::BoxFuture;
 use millet_edge::proxy::{Header, Proxies, read_header};
-use millet_world::{Listener, Net, Stream, World};
+use millet_world::{
+    Listener, Net, Stream, World,
+    config::{NodeSettings, ports::PortId},
+};
 use tokio::io::AsyncReadExt as _;
 
 /// Headers that are awaited at a time. Further connections wait with the system.

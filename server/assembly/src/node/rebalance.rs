@@ -2,10 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_config::NodeSettings;
 use millet_directory::Directory;
 use millet_runtime::{Rebalanced, Runtime};
-use millet_world::World;
+use millet_world::{World, config::NodeSettings};
 use tokio_util::sync::CancellationToken;
 
 /// Between two rounds. The loads that one has changed are known by then, or nearly.

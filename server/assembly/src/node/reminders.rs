@@ -8,8 +8,8 @@ use std::{
 use futures::future::join_all;
 use millet_core::{GrainId, hash};
 use millet_directory::Directory;
-use millet_reminders::{PageRef, PageService, SHARDS};
 use millet_runtime::Runtime;
+use millet_system_grains::reminders::{PageRef, PageService, SHARDS};
 use millet_world::World;
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +35,7 @@ pub(super) fn start(
 }
 
 async fn wake_roots(directory: Arc<Directory>, runtime: Weak<Runtime>) {
-    let roots: Vec<_> = millet_reminders::roots().collect();
+    let roots: Vec<_> = millet_system_grains::reminders::roots().collect();
     let mut changes = directory.changes();
     let own = || Vec::from_iter(roots.iter().filter(|root| holds(&directory, root)));
     while let Some(runtime) = runtime.upgrade() {

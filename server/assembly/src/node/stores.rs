@@ -10,10 +10,9 @@ use std::{sync::Arc, time::Duration};
 
 #[cfg(not(feature = "cluster"))]
 pub(super) use absent::{Member, Replicated};
-use millet_config::Config;
 use millet_core::{BoxFuture, MemoryStore, NodeId, store::StateStore};
 use millet_directory::{KeeperLink, Meta};
-use millet_world::World;
+use millet_world::{World, config::Config};
 #[cfg(feature = "cluster")]
 pub use replicated::{ensure_cluster, init_cluster};
 use tonic::service::Routes;

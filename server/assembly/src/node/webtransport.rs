@@ -2,9 +2,11 @@
 
 use std::net::{SocketAddr, UdpSocket};
 
-use millet_config::{ConfigError, NodeSettings};
-use millet_listen::BindError;
-use millet_world::World;
+use millet_ports::listen::BindError;
+use millet_world::{
+    World,
+    config::{ConfigError, NodeSettings},
+};
 
 use super::StartError;
 

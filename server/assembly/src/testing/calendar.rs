@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use millet_core::{Clock as _, GrainId, store::MessageId};
-use millet_reminders::PageService;
+use millet_system_grains::reminders::PageService;
 
 use super::{Cluster, PATIENCE, pass};
 
@@ -73,7 +73,11 @@ impl Cluster {
             return u64::MAX;
         };
         let wake = async |root: GrainId| node.get::<PageService>(root.key).wake().await.unwrap_or(0);
-        join_all(millet_reminders::roots().map(wake)).await.into_iter().min().unwrap_or(u64::MAX)
+        join_all(millet_system_grains::reminders::roots().map(wake))
+            .await
+            .into_iter()
+            .min()
+            .unwrap_or(u64::MAX)
     }
 }
 

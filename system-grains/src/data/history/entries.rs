@@ -7,7 +7,7 @@ use millet_core::{
 use millet_runtime::commit::history::{Entry, Head, Position, SLOT, counted_version, read_head};
 
 use super::query::{Filter, ListedChange, Point, Timeline};
-use crate::{error::DataError, token};
+use crate::data::{error::DataError, token};
 
 /// A time may be so far ahead of this node's clock, since it comes from another.
 const AHEAD_MS: u64 = 60_000;

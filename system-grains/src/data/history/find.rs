@@ -10,7 +10,7 @@ use super::{
     entries::History,
     query::{Filter, Found, FoundGrain},
 };
-use crate::{error::DataError, token};
+use crate::data::{error::DataError, token};
 
 /// The grains of one step.
 const GRAINS: usize = 256;

@@ -13,7 +13,7 @@ use super::{
     entries::{History, backwards},
     query::{PastValue, PastValues, Point},
 };
-use crate::{difference::Changed, error::DataError, line, stores::Place, token};
+use crate::data::{difference::Changed, error::DataError, line, stores::Place, token};
 
 /// The bytes of one table's changed rows that a difference may read.
 const READ_BYTES: usize = 64 * 1024 * 1024;

@@ -6,7 +6,7 @@ use millet_core::Key;
 use millet_runtime::commit::history::{Cause, Entry, Position};
 use serde::{Deserialize, Serialize};
 
-use crate::difference::Differences;
+use crate::data::difference::Differences;
 
 /// A request to a host of the grain's type.
 #[derive(Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use millet_core::{GrainId, limits};
 use serde::{Deserialize, Serialize};
 
 use super::piece::{Content, Entry, Outcome, Piece, Rows};
-use crate::{
+use crate::data::{
     error::DataError,
     line::{self, Item, KeyKinds},
     stores::Place,

@@ -22,13 +22,13 @@ pub(crate) mod plan;
 
 use std::collections::BTreeSet;
 
+use batch::{Batch, Position};
 use futures::{StreamExt as _, stream};
 use millet_core::{BoxFuture, GrainId};
-
-use crate::{error::DataError, line::KeyKinds, token};
-use batch::{Batch, Position};
 pub use piece::ImportOptions;
 use piece::{Outcome, Piece, Verdict};
+
+use crate::data::{error::DataError, line::KeyKinds, token};
 
 /// The grains that are written at a time, so that stores can group their commits. A node takes 256 orders for a type.
 pub(crate) const AT_ONCE: usize = 64;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millet_core::store::Version;
 use serde::{Deserialize, Serialize};
 
-use crate::{replace::Wanted, stores::Place};
+use crate::data::{replace::Wanted, stores::Place};
 
 /// How to import.
 #[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use super::{
     batch::LINES,
     piece::{Content, Entry, ImportOptions, Outcome, Piece, Rows, Verdict},
 };
-use crate::{
+use crate::data::{
     error::DataError,
     stores::{Held, Place, Store, Stores},
     system,

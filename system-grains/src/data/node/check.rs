@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::store::{INBOX_SLOT, Version};
-use millet_runtime::commit::fields::{field::Field, stored::panic_as_error};
-use millet_runtime::{RowKey as _, data::HostedGrain};
+use millet_runtime::{
+    RowKey as _,
+    commit::fields::{field::Field, stored::panic_as_error},
+    data::HostedGrain,
+};
 use serde::Deserialize;
 
-use crate::{
+use crate::data::{
     error::DataError,
     expiry::{self, Expiry},
     import::piece::{Content, Entry, Piece},

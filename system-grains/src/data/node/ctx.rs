@@ -10,7 +10,7 @@ use super::{
     pages::StoredGrains,
     requests,
 };
-use crate::expiry::Expiry;
+use crate::data::expiry::Expiry;
 
 /// Gives [`Ctx`] erasure, expiry and the stored data of other grains. Erasure and expiry need a node that keeps reminders.
 ///

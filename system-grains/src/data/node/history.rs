@@ -15,7 +15,7 @@ use millet_runtime::{
 };
 
 use super::{check::Declarations, jobs::order};
-use crate::{
+use crate::data::{
     difference::{Changed, Differences, describe},
     error::DataError,
     history::{

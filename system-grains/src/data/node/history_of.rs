@@ -5,7 +5,7 @@ use millet_runtime::Detached;
 use serde::de::DeserializeOwned;
 
 use super::requests::{Request, ask};
-use crate::{
+use crate::data::{
     difference::Differences,
     error::DataError,
     history::{Filter, Found, PastValues, Point, RestoreOptions, Restored, Timeline, query::Query},

@@ -7,7 +7,6 @@ use millet_core::{
     ErrorKind, PlatformError,
     store::{MessageId, Stored},
 };
-use millet_reminders::Untyped;
 use millet_runtime::{
     Detached, NotWritten,
     commit::OperatorWrite,
@@ -19,20 +18,23 @@ use super::{
     replace::{self, Replaced},
 };
 use crate::{
-    erase::{self, ErasedGrain},
-    error::DataError,
-    expiry::{self, Expiry},
-    import::{
-        piece::{ImportOptions, Outcome, Piece},
-        plan::Plan,
+    data::{
+        erase::{self, ErasedGrain},
+        error::DataError,
+        expiry::{self, Expiry},
+        import::{
+            piece::{ImportOptions, Outcome, Piece},
+            plan::Plan,
+        },
+        replace::Image,
+        stores::{DEFAULT, Held, Stores},
+        work::{
+            self,
+            grain::Entry,
+            verdict::{WorkCounts, WorkOptions},
+        },
     },
-    replace::Image,
-    stores::{DEFAULT, Held, Stores},
-    work::{
-        self,
-        grain::Entry,
-        verdict::{WorkCounts, WorkOptions},
-    },
+    reminders::Untyped,
 };
 
 /// How long a job waits for the grain's running turn and its last save.

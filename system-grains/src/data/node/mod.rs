@@ -30,7 +30,7 @@ mod serve;
 
 use millet_runtime::{Detached, RuntimeBuilder, data};
 
-use crate::stores::Stores;
+use crate::data::stores::Stores;
 
 /// Makes a node import, erase and expire the grains that it hosts.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {

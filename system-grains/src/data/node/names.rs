@@ -6,8 +6,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use millet_codec::json::versioned;
 use millet_core::{GrainId, store::StoreError};
-use millet_json::versioned;
 use millet_runtime::{
     Detached,
     commit::fields::{slots::Slot, stored::panic_as_error},
@@ -15,7 +15,7 @@ use millet_runtime::{
 };
 
 use super::requests::{self, Declared};
-use crate::{
+use crate::data::{
     error::DataError,
     stores::{Place, Store, Stores},
 };

@@ -7,7 +7,7 @@ use millet_runtime::{Detached, RowKey, data};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{names::Named, requests};
-use crate::{
+use crate::data::{
     erase::ErasedGrain,
     error::DataError,
     stores::{DEFAULT, Store, Stores},
@@ -73,7 +73,7 @@ impl<S: Service> StoredGrains<S> {
     }
 
     /// Ends a grain's activation after its turn, and removes its states, rows, messages and reminders, in all stores.
-    /// A grain erases itself with [`DataCtx::erase`](crate::DataCtx::erase): this would wait for its own turn.
+    /// A grain erases itself with [`DataCtx::erase`](crate::data::DataCtx::erase): this would wait for its own turn.
     ///
     /// # Errors
     /// After any [`DataError`] a part may be gone. A repeat removes the rest.
@@ -103,11 +103,11 @@ impl Source {
 }
 
 fn read<T: Serialize + DeserializeOwned>(named: &Named, stored: &[u8]) -> Result<T, String> {
-    Ok(millet_json::load(&named.upgraded(stored)?).map_err(|e| misfit(&e))?.value)
+    Ok(millet_codec::json::load(&named.upgraded(stored)?).map_err(|e| misfit(&e))?.value)
 }
 
 /// Quotes nothing of the value. It may be secret, and a node that does not host its type cannot tell.
-fn misfit(error: &millet_json::Error) -> String {
+fn misfit(error: &millet_codec::json::Error) -> String {
     match error.missing() {
         Some(missing) => format!("a value lacks the field {}", missing.field),
         None => "a value is of another type; milletctl data export shows it".into(),

@@ -6,14 +6,16 @@ use millet_core::{
     GrainId, GrainType, ShardId,
     store::{Scan, StoreError, Token},
 };
-use millet_reminders::Untyped;
 use millet_runtime::{Detached, data};
 
 use crate::{
-    erase,
-    error::DataError,
-    stores::{DEFAULT, HISTORY, Held, Stores},
-    work,
+    data::{
+        erase,
+        error::DataError,
+        stores::{DEFAULT, HISTORY, Held, Stores},
+        work,
+    },
+    reminders::Untyped,
 };
 
 /// Removes the states, rows, messages and reminders of `old`, whose type no node hosts. `token` must be above every

@@ -6,7 +6,7 @@ use millet_runtime::data::HostedGrain;
 use serde::{Deserialize, Serialize};
 
 use super::check::{Declarations, REQUESTS, check};
-use crate::{
+use crate::data::{
     difference::{Differences, describe},
     error::DataError,
     import::{

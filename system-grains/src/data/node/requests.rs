@@ -8,7 +8,7 @@ use millet_runtime::{Detached, data};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::replace::{GrainLines, Replaced};
-use crate::{
+use crate::data::{
     erase::ErasedGrain,
     error::DataError,
     history::query::Query,

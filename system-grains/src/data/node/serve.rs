@@ -12,7 +12,7 @@ use super::{
     replace::{image_of, replace},
     requests::Request,
 };
-use crate::{
+use crate::data::{
     error::DataError,
     expiry,
     import::{

@@ -6,7 +6,7 @@ use millet_core::store::KeyPart;
 use millet_runtime::commit::history::{Head, SLOT};
 
 use super::*;
-use crate::{
+use crate::data::{
     history::{Filter, entries::History, find::find},
     replace::{Image, Replacement, Wanted},
 };

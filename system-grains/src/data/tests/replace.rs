@@ -3,7 +3,7 @@
 use millet_core::store::KeyPart;
 
 use super::*;
-use crate::replace::{Image, Replacement, Wanted};
+use crate::data::replace::{Image, Replacement, Wanted};
 
 fn key(row: u64) -> Bytes {
     KeyPart::encode(&[row.into()])

@@ -5,10 +5,6 @@ use millet_core::{
     store::{Incoming, MessageId, StateStore},
 };
 use millet_edge::protocol::{ConnectionId, context};
-use millet_reminders::{
-    PageService, Wanted,
-    export::{self as reminders, SentChange, StoredPage},
-};
 use millet_runtime::commit::{inbox::Message, sweeps::Reader};
 use serde::{Deserialize, Serialize};
 
@@ -17,11 +13,17 @@ use super::{
     line::{Line, Work},
 };
 use crate::{
-    error::DataError,
-    expiry,
-    export::TEXT_BYTES,
-    stores::{DEFAULT, Stores},
-    token,
+    data::{
+        error::DataError,
+        expiry,
+        export::TEXT_BYTES,
+        stores::{DEFAULT, Stores},
+        token,
+    },
+    reminders::{
+        PageService, Wanted,
+        export::{self as reminders, SentChange, StoredPage},
+    },
 };
 
 /// The reads of one step.

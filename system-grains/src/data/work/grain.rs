@@ -6,7 +6,6 @@ use millet_core::{
     GrainId,
     store::{Commit, MessageId, Outgoing, StateStore},
 };
-use millet_reminders::export::{self as reminders, Id};
 use millet_runtime::{
     Detached,
     commit::inbox::{Order, Verb},
@@ -19,7 +18,10 @@ use super::{
     receipts::Receipts,
     verdict::{Found, Verdict, WorkCounts, WorkOptions},
 };
-use crate::{error::DataError, stores::Held};
+use crate::{
+    data::{error::DataError, stores::Held},
+    reminders::export::{self as reminders, Id},
+};
 
 /// Work that is due within this time is paused until all is stored.
 const SOON_MS: u64 = 3_600_000;

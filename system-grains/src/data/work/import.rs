@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, future::try_join_all, stream};
 use millet_core::{BoxFuture, GrainId, limits};
-use millet_reminders::export::raise_era;
 use millet_runtime::Detached;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +12,10 @@ use super::{
     line::{Line, Work},
     verdict::{Pass, WorkCounts},
 };
-use crate::{error::DataError, import::AT_ONCE, line::KeyKinds, token};
+use crate::{
+    data::{error::DataError, import::AT_ONCE, line::KeyKinds, token},
+    reminders::export::raise_era,
+};
 
 /// The messages of one batch. They fit into one commit.
 const MESSAGES: usize = limits::COMMIT_MESSAGES / 2;

@@ -3,13 +3,15 @@
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use millet_core::{GrainId, limits, store::MessageId};
-use millet_reminders::export::{LAST_ERA, Portable, ROOTS, page};
 use millet_runtime::commit::inbox::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::line::{Fields, KeyKinds, missing};
+use crate::{
+    data::line::{Fields, KeyKinds, missing},
+    reminders::export::{LAST_ERA, Portable, ROOTS, page},
+};
 
 /// More than the largest message in base64.
 const LINE_BYTES: usize = limits::MESSAGE_BYTES / 2;

@@ -15,7 +15,7 @@ use millet_core::{
 use millet_runtime::commit::sweeps::Reader;
 
 use super::{inbox::PAUSE, line::message_identity};
-use crate::stores::{Held, RECEIPTS};
+use crate::data::stores::{Held, RECEIPTS};
 
 /// The rows that are read at a time.
 const READS: usize = 32;

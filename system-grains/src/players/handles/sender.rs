@@ -140,7 +140,7 @@ where
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use millet_client::codec::{decode_named, encode_named};
+    use millet_codec::calls::{decode_named, encode_named};
 
     use super::*;
 

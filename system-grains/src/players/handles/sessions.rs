@@ -10,7 +10,7 @@ use millet_edge::{
 };
 
 use super::{Client, UserHandle};
-use crate::{bans::ban_for, user::user};
+use crate::players::{bans::ban_for, user::user};
 
 impl<'a> Client<'a> {
     /// The device class of the client's session, if it has one.

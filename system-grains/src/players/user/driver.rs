@@ -14,7 +14,7 @@ use millet_edge::{
 use millet_runtime::Ctx;
 
 use super::{User, jobs};
-use crate::{hooks::HookCalls, outlet::now, watches::Watch};
+use crate::players::{hooks::HookCalls, outlet::now, watches::Watch};
 
 /// What is under way for one session.
 #[derive(Default)]

@@ -18,7 +18,7 @@ use super::{
     User, reminder,
     user::{Wake, WakeArgs, WakeDevice, WakeDeviceArgs},
 };
-use crate::{RETRY, ask_gateway};
+use crate::players::{RETRY, ask_gateway};
 
 /// A resume waits this long for the old gateway to confirm the end.
 const RESUME_WAIT: Duration = Duration::from_millis(250);

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::page::{EnterAlone, EnterAloneArgs, LeaveAlone, LeaveAloneArgs};
-use crate::{
+use crate::reminders::{
     suspects::DEATH_SEEN_WITHIN_MS,
     table::{Id, ROOTS},
 };

@@ -4,7 +4,7 @@ use std::{future::ready, pin::pin, sync::Arc, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use millet_client::codec;
+use millet_codec::calls as codec;
 use millet_core::{
     AppError, CallError, ErrorKind, MethodId, Outcome, PlatformError, Ran, error::beginning, limits, sabotage,
 };
@@ -16,7 +16,7 @@ use super::{
     alone::{self, Permit},
     now_ms, spawned,
 };
-use crate::{
+use crate::reminders::{
     agenda::Job,
     calls::Counted,
     millis, nested, reminded,

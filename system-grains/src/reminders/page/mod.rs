@@ -29,7 +29,7 @@ use millet_core::{
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent, TimerHandle};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use crate::reminders::{
     agenda::{Agenda, Job},
     calls::Calls,
     millis, suspects,

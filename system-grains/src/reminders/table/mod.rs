@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub use self::portable::{LAST_ERA, Portable};
-use crate::{
+use crate::reminders::{
     nested::{ByCallee, SERIES_BITS},
     repeat::{Missed, Repeat, Timing},
     suspects::Suspects,

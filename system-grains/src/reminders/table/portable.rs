@@ -7,7 +7,7 @@ use millet_core::Epoch;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, Change, Changed, Id, Row, Table, Terms};
-use crate::{nested::SERIES_BITS, repeat::Timing};
+use crate::reminders::{nested::SERIES_BITS, repeat::Timing};
 
 /// The era stands above the level in a series.
 const ERA_SHIFT: u32 = SERIES_BITS + 4;

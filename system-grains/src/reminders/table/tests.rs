@@ -134,7 +134,7 @@ fn t14_a_time_that_an_older_build_has_set_or_advanced_goes_by_position() {
 #[test]
 fn t14_only_a_time_that_is_not_due_changes_how_it_gets_its_ids() {
     for (was, has_old_nodes) in [(false, false), (true, true)] {
-        assert_eq!(crate::nested::next_is_by_callee(was, true, has_old_nodes), was);
-        assert_eq!(crate::nested::next_is_by_callee(was, false, has_old_nodes), !was);
+        assert_eq!(crate::reminders::nested::next_is_by_callee(was, true, has_old_nodes), was);
+        assert_eq!(crate::reminders::nested::next_is_by_callee(was, false, has_old_nodes), !was);
     }
 }

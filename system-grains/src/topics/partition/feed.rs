@@ -18,7 +18,7 @@ use millet_runtime::{
 use serde::{Deserialize, Serialize};
 
 use super::PartitionService;
-use crate::{
+use crate::topics::{
     batch::arguments,
     epochs::Seen,
     now_ms, parked,
@@ -223,7 +223,7 @@ pub(super) async fn wake_page<G: Grain>(
             .stored
             .value
             .as_ref()
-            .and_then(|json| millet_json::load::<Option<Subscription>>(json).ok()?.value);
+            .and_then(|json| millet_codec::json::load::<Option<Subscription>>(json).ok()?.value);
         if let Some(own) = own.filter(|own| own.seen().is_none_or(|seen| seen.epoch != epoch)) {
             // The stored round may be running, with an answer of the partition's earlier activation.
             ctx.send::<FeedService>(feed.key.clone()).pull(own.round.saturating_add(1))?;

@@ -7,7 +7,7 @@ use millet_core::{Epoch, Key, PlatformError, limits};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions};
 
 use super::{PartitionService, feed};
-use crate::{log::Trim, stored, unavailable};
+use crate::topics::{log::Trim, stored, unavailable};
 
 /// The pages of rows that one removal takes. They fit into a commit.
 const TRIM_PAGES: usize = 8;

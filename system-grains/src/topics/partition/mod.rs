@@ -25,12 +25,12 @@ mod writing;
 
 use std::sync::Arc;
 
-use millet_client::stream::{News, Page};
+use millet_codec::stream::{News, Page};
 use millet_core::PlatformError;
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, PagedTable, Persistent, Placement, Table};
 
 use self::{reading::Fetches, tail::Tail, writing::Upkeep};
-use crate::{
+use crate::topics::{
     bad,
     batch::{JsonBatch, Status},
     check_size,
@@ -74,7 +74,7 @@ impl Grain for Partition {
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
             head: c.state("head"),
-            upkeep: c.state(crate::log::UPKEEP),
+            upkeep: c.state(crate::topics::log::UPKEEP),
             messages: c.paged_table(TABLE).cache_bytes(0),
             waiting: c.table("waiting"),
             groups: c.table("groups"),

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use millet_client::stream::Page;
+use millet_codec::stream::Page;
 use millet_core::{PlatformError, limits};
 use millet_runtime::Ctx;
 use parking_lot::Mutex;
 
 use super::{Partition, PartitionRef, PartitionService};
-use crate::{bad, batch::JsonBatch, log::BATCH_MESSAGES, now_ms, stored::Found, topic::parse_key};
+use crate::topics::{bad, batch::JsonBatch, log::BATCH_MESSAGES, now_ms, stored::Found, topic::parse_key};
 
 /// The batches that are being fetched, or wait for their streams. Further streams wait for a place.
 const FETCHES: usize = 16;

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use crate::log::{Chunk, bytes_of};
+use crate::topics::log::{Chunk, bytes_of};
 
 /// A reader that is further behind gets its messages from the store.
 const TAIL_BYTES: usize = 2 * 1024 * 1024;

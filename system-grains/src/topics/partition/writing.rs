@@ -7,7 +7,7 @@ use millet_runtime::Ctx;
 use serde::{Deserialize, Serialize};
 
 use super::{Partition, PartitionService, feed::FeedService, keeper::KeeperService};
-use crate::{
+use crate::topics::{
     bad, check_size,
     epochs::Epochs,
     log::{BATCH_BYTES, Record, Terms, bytes_of},

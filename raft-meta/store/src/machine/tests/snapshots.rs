@@ -6,10 +6,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_state::group::{Applied, ApplyEntry, GroupMachine};
 
 use super::*;
-use crate::meta_group::{MetaGroup, Published};
+use crate::{
+    group::{Applied, ApplyEntry, GroupMachine},
+    meta_group::{MetaGroup, Published},
+};
 
 fn filled() -> Rig {
     let mut rig = Rig::new();

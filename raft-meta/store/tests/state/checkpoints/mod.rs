@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{BoxFuture, world::Threads};
-use millet_state::engine::{self, Engine, EngineKind, Put};
+use millet_store::engine::{self, Engine, EngineKind, Put};
 use millet_testkit::{Cut, SimDisk};
 use parking_lot::Mutex;
 

@@ -1,7 +1,7 @@
 //! Pinned views and the write buffer, compared with a map under random changes.
 
 use millet_core::world::Disk as _;
-use millet_state::engine::View;
+use millet_store::engine::View;
 use millet_testkit::SeededEntropy;
 
 use super::*;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use millet_codec::manifest::Manifest;
 use millet_core::{
     BoxFuture, Caller, ErrorKind, MemoryStore, Outcome, PlatformError,
     caller::Call,
     world::{Spawner, Threads},
 };
-use millet_manifest::Manifest;
 use millet_runtime::{RuntimeBuilder, RuntimeDeps};
 use millet_world::{OsClock, OsEntropy, OsThreads, RealDisk};
 
@@ -58,7 +58,7 @@ impl NodeBuilder {
     pub fn check_cluster(
         self,
         options: &CheckOptions,
-    ) -> BoxFuture<'_, Result<millet_manifest::Report, CheckError>> {
+    ) -> BoxFuture<'_, Result<millet_codec::manifest::Report, CheckError>> {
         Box::pin(async move {
             let build = self.into_build().map_err(|error| CheckError::Invalid(error.to_string()))?;
             live::check(&build, options).await
@@ -79,12 +79,12 @@ impl NodeBuilder {
             let (_, module) = self.modules.remove(0);
             self = module(self);
         }
-        let (mut hosting, node) = (self.plan.hosting, millet_config::Config::default().node);
+        let (mut hosting, node) = (self.plan.hosting, millet_world::config::Config::default().node);
         hosting.files.drain(..).try_for_each(|file| file.open(&RealDisk).map(drop))?;
         let (clock, entropy) = (Arc::new(OsClock), Arc::new(OsEntropy::default()));
         let interfaces = Arc::new(hosting.interfaces()?);
         let json =
-            millet_gateway::JsonCaller::new(interfaces, Arc::new(NoNode), clock.clone(), entropy.clone());
+            millet_ports::api::JsonCaller::new(interfaces, Arc::new(NoNode), clock.clone(), entropy.clone());
         let builder = RuntimeBuilder::new(RuntimeDeps { clock, entropy, spawner: Arc::new(NoNode) })
             .store(DEFAULT, Arc::new(MemoryStore::new()))
             .resource(JsonCaller(json));

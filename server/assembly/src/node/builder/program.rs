@@ -6,7 +6,7 @@ use std::{
     process::ExitCode,
 };
 
-use millet_config::Config;
+use millet_world::config::Config;
 
 use super::NodeBuilder;
 

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use millet_config::Config;
 use millet_core::{
     BoxFuture,
     store::{Database, MoveSource, StateStore},
 };
 use millet_directory::Directory;
 use millet_runtime::Runtime;
-use millet_world::World;
+use millet_world::{World, config::Config};
 
 use super::DatabaseFigures;
 use crate::node::StartError;

@@ -8,7 +8,6 @@ use std::{
 
 use futures::{FutureExt as _, future::join};
 use millet_admin::metrics::{Exposition, Metric};
-use millet_config::Config;
 use millet_core::{
     BoxFuture, GrainType,
     store::{Database, MovePhase, MoveSource, StateStore},
@@ -16,7 +15,7 @@ use millet_core::{
 use millet_directory::Directory;
 use millet_postgres::{Deps, Dial, Error, PostgresStore, Settings, Socket};
 use millet_runtime::Runtime;
-use millet_world::World;
+use millet_world::{World, config::Config};
 use tokio::sync::watch;
 
 use super::DatabaseFigures;
@@ -42,11 +41,14 @@ pub async fn drop_schema(world: &World, config: &Config) -> Result<(), StartErro
 
 /// Opens the database of `node.state_store` only to read it, for `millet export`.
 #[doc(hidden)]
-pub async fn read_database(world: &World, config: &Config) -> Result<millet_data::Backup, StartError> {
+pub async fn read_database(
+    world: &World,
+    config: &Config,
+) -> Result<millet_system_grains::data::Backup, StartError> {
     let reader =
         millet_postgres::DatabaseReader::open(settings(config)?, deps(world)).await.map_err(refused)?;
     let (cluster, types) = (reader.cluster.clone(), reader.types.clone());
-    Ok(millet_data::Backup { store: Arc::new(reader), cluster, types })
+    Ok(millet_system_grains::data::Backup { store: Arc::new(reader), cluster, types })
 }
 
 /// A database in whose settings the start has found no mistake. It may be down.

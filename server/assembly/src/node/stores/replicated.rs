@@ -3,14 +3,16 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use millet_config::{Config, Role};
 use millet_core::{BoxFuture, store::StateStore};
 use millet_raft_meta::{
     EngineKind, Member, MemberError, MemberOptions,
     client::{ClientOptions, KeeperClient, MetaClient},
     identity::{DataDir, is_named},
 };
-use millet_world::{Dial, World};
+use millet_world::{
+    Dial, World,
+    config::{Config, Role},
+};
 use tonic::service::Routes;
 
 use super::{Backend, Joining, MakeLink, Stores};

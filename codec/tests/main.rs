@@ -1,0 +1,4 @@
+//! Tests of the codecs.
+
+mod json;
+mod patch;
