@@ -1,17 +1,12 @@
 //! What is printed and saved of the sweeps: a table of each.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
 use serde::Serialize;
 
 use super::{
-    figures::{Samples, Spread, grouped, short, with_failure},
+    figures::{Samples, Spread, grouped, short},
     machine::Machine,
-    page::{self, Scope},
     saved,
     sweeps::{Measured, Sweep},
 };
@@ -64,17 +59,13 @@ impl<'a> Growth<'a> {
         println!("\n{} runs failed", self.failures);
     }
 
-    /// Overwrites the saved results and the manual's tables, and returns the file of the results.
-    pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
-        let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
-        for sweep in &self.sweeps {
-            results += &saved::section(sweep.name, sweep.work, &page::table(sweep.lines()), sweep.failures());
-        }
-        page::save(root, "sweeps.md", &results, scope, "scaling.md", |text| {
-            self.sweeps
-                .iter()
-                .try_for_each(|sweep| page::replace(text, sweep.name, |table| sweep.fill(table)))
-        })
+    /// A section of the saved report for each sweep.
+    pub fn sections(&self) -> String {
+        let run = self.machine.describe(self.runs);
+        let section = |sweep: &SweepReport<'_>| {
+            saved::section(sweep.name, sweep.work, &saved::table(sweep.lines()), sweep.failures(), &run)
+        };
+        self.sweeps.iter().map(section).collect()
     }
 }
 
@@ -132,34 +123,6 @@ impl<'a> SweepReport<'a> {
         }
         lines
     }
-
-    /// Fills the tables of a block of the manual with medians.
-    fn fill(&self, block: &str) -> String {
-        block.split("\n\n").map(|table| self.fill_table(table)).collect::<Vec<_>>().join("\n")
-    }
-
-    /// The head names the figures, and each point gets a line. If the lines have names too, they stay, and show the
-    /// figures `LINE/FIGURE` of the last point.
-    fn fill_table(&self, table: &str) -> String {
-        let head = page::cells(table.lines().next().unwrap_or_default());
-        let line = |first: String, prefix: &str, point: &PointReport| {
-            let figure = |title: &String| point.figures.get(&format!("{prefix}{}", page::quoted(title)));
-            let cells = head.iter().skip(1).map(|title| {
-                let median = figure(title).map(|spread| short(spread.median));
-                with_failure(median, point.failure.as_deref()).unwrap_or_else(|| "–".into())
-            });
-            std::iter::once(first).chain(cells).collect()
-        };
-        let titles: Vec<_> = table.lines().skip(2).map(|line| page::cells(line).remove(0)).collect();
-        let lines: Vec<Vec<String>> = match self.points.last() {
-            Some(last) if titles.iter().any(|title| title.contains('`')) => titles
-                .iter()
-                .map(|title| line(title.clone(), &format!("{}/", page::quoted(title)), last))
-                .collect(),
-            _ => self.points.iter().map(|point| line(grouped(point.at), "", point)).collect(),
-        };
-        page::table(std::iter::once(head.clone()).chain(lines))
-    }
 }
 
 #[cfg(test)]
@@ -172,21 +135,6 @@ mod tests {
             [1, 16, 128, 1024, 16_384, 10_000_000].map(grouped),
             ["1", "16", "128", "1,024", "16,384", "10,000,000"]
         );
-    }
-
-    #[test]
-    fn named_lines_stay_and_show_their_own_figures() {
-        let sweep =
-            Sweep { name: "rank".into(), work: String::new(), axis: "entries".into(), points: vec![9] };
-        let mut measured = Measured::default();
-        measured
-            .samples
-            .entry(("rank".into(), 9))
-            .or_default()
-            .add(0, BTreeMap::from([("a/us".into(), 1.0)]));
-        let block = ["| side | `us` |\n|---|---|\n| ours, `a` | X |\n| `b` | Y |\n"; 2].join("\n");
-        let filled = SweepReport::new(&sweep, &measured).fill(&block);
-        assert_eq!(filled, block.replace('X', "1.00").replace('Y', "–"));
     }
 
     /// Every point has a line: with medians, or with the reason why there are none.
@@ -214,9 +162,6 @@ mod tests {
                 ["3,000", "missing: too large", "–"],
             ]
         );
-        assert_eq!(
-            report.fill("| n | time, `us` |\n|---|---|\n| 5 | old |"),
-            "| n | time, `us` |\n|---|---|\n| 1,000 | 1.00 |\n| 2,000 | **failed in 1 of 1 passes** |\n| 3,000 | – |\n"
-        );
+        assert_eq!(Vec::from_iter(report.failures()), [("2,000".into(), "failed in 1 of 1 passes")]);
     }
 }

@@ -3,12 +3,13 @@
 //! once in small form, in the profile that tests share, and nothing is judged but whether it ends well.
 //! The small form of everything is one: of rows and sweeps, and the counts.
 //!
-//! `rows`: what the program says it has; `passes`: the alternation; `figures`: medians and ratios; `report`: what
-//! is printed and saved; `page`: the manual's tables; `machine`: where figures come from, and how programs are run;
-//! `quiet`: refuses a busy machine; `saved`: the files of results; `readme`: the tables that are made from those.
+//! `rows`: what the program says it has; `passes`: the alternation; `figures`: medians and ratios; `report`: the
+//! result of a run; `machine`: where figures come from, and how programs are run; `quiet`: refuses a busy machine.
 //!
 //! With `--sweeps` it runs those in their place: how cost grows. `sweeps`: their points and runs; `growth`:
-//! what is printed and saved.
+//! their result.
+//!
+//! With `--save` the results go into one report (`saved`), and eight of its figures into the README (`readme`).
 //!
 //! With `--counts` it counts instructions instead of time. `counts`: of single operations.
 
@@ -16,7 +17,6 @@ mod counts;
 mod figures;
 mod growth;
 mod machine;
-mod page;
 mod passes;
 mod quiet;
 mod readme;
@@ -25,7 +25,10 @@ mod rows;
 mod saved;
 mod sweeps;
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
@@ -44,15 +47,15 @@ pub const USAGE: &str =
   FILTER     rows (or sweeps, operations) whose name contains it; all without one
   --sweeps   how cost grows, in place of the rows: every point of every sweep
   --readme   the rows and sweeps of the README's table
-  --render   measures nothing: writes that table, and the manual's tables of runs, from benches/results
+  --render   measures nothing: writes that table, and the report's table of runs, from the saved figures
   --counts   instructions of single operations, under valgrind, beside those that were landed last;
              --save lands them, --smoke counts fewer, in the profile that tests share
   --runs     passes over the chosen rows, sides alternating (5); over the points of the sweeps (3)
   --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
   --mimalloc, --system-allocator  for the peers too (mimalloc, as shipped; with --counts: the system's)
   --no-peers neither builds nor runs benches/peers
-  --save     overwrites the results in benches/results and the tables of manual and README; with FILTER only
-             those. It refuses a busy machine
+  --save     replaces what it has measured in benches/results/report.md and in the README's table.
+             It refuses a busy machine
   --binary   runs this build of millet-benches, and builds none
   --callers, --seconds  of the rows commit-*, fair-* and edge-* and the sweeps rank-* and data-large, which run for a time
   --point    runs the chosen sweeps at this size only
@@ -105,7 +108,7 @@ const SMOKE_OPS: u64 = 1_000;
 /// Runs it; whether every side ended well. Goals that are missed are told, and are no failure.
 pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     if words == ["--render"] {
-        return readme::write(root).map(|()| true);
+        return save(root, "").map(|()| true);
     }
     let mut options = parse(words)?;
     check_before_the_build(&options)?;
@@ -134,10 +137,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
 fn check_before_the_build(options: &Options) -> Result<()> {
     if options.readme && options.saves_times() {
         let absent: Vec<_> = readme::PROGRAMS.into_iter().filter(|it| !rows::is_installed(it)).collect();
-        ensure!(
-            absent.is_empty(),
-            "the README's table needs {absent:?} on the PATH; see docs/performance.md"
-        );
+        ensure!(absent.is_empty(), "the README's table needs {absent:?} on the PATH; see benches/README.md");
     }
     options.check_idle()
 }
@@ -199,7 +199,7 @@ fn compare(root: &Path, options: &Options, binary: &Path, commit: &str, rows: &[
     let machine = options.machine(root, commit)?;
     let measured = passes::measure(binary, rows, peers.as_deref(), options)?;
     let result = report::Report::new(machine, rows, &measured, options.runs());
-    tell(root, options, &result, || result.print(), || result.save(root, options.scope()))?;
+    tell(root, options, &result, || result.print(), &result.sections())?;
     Ok(measured.failures == 0)
 }
 
@@ -214,7 +214,7 @@ fn grow(
     let machine = options.machine(root, commit)?;
     let measured = sweeps::measure(binary, sweeps, options)?;
     let result = growth::Growth::new(machine, sweeps, &measured, options.runs());
-    tell(root, options, &result, || result.print(), || result.save(root, options.scope()))?;
+    tell(root, options, &result, || result.print(), &result.sections())?;
     Ok(measured.failures == 0)
 }
 
@@ -230,7 +230,7 @@ fn tell<R: Serialize>(
     options: &Options,
     result: &R,
     print: impl FnOnce(),
-    save: impl FnOnce() -> Result<PathBuf>,
+    sections: &str,
 ) -> Result<()> {
     if options.json {
         println!("{}", serde_json::to_string(result)?);
@@ -238,10 +238,22 @@ fn tell<R: Serialize>(
         print();
     }
     if options.save {
-        eprintln!("saved: {}", save()?.display());
-        readme::write(root)?;
+        save(root, sections)?;
+        eprintln!("saved: {}", root.join(saved::REPORT).display());
     }
     Ok(())
+}
+
+/// Puts new sections into the report, and renders its head and the README's table.
+fn save(root: &Path, new: &str) -> Result<()> {
+    let (report, readme) = (root.join(saved::REPORT), root.join("README.md"));
+    let old =
+        if report.exists() { fs::read_to_string(&report).context(saved::REPORT)? } else { String::new() };
+    let text = old + new;
+    let sections = saved::read(&text)?;
+    fs::write(report, saved::render(&sections)).context(saved::REPORT)?;
+    let page = readme::render(&fs::read_to_string(&readme).context("README.md")?, &sections)?;
+    fs::write(readme, page).context("README.md")
 }
 
 impl Options {
@@ -282,10 +294,6 @@ impl Options {
             None if self.counts => "release",
             None => "dist",
         }
-    }
-
-    fn scope(&self) -> page::Scope {
-        if self.filters.is_empty() && !self.readme { page::Scope::All } else { page::Scope::Chosen }
     }
 
     /// mimalloc purges by the clock, which would make counts depend on the machine's load.
@@ -345,7 +353,7 @@ fn parse(words: &[&str]) -> Result<Options> {
         ensure!(options.binary.is_none(), "--save names the program's commit, so it takes no --binary");
         ensure!(
             options.size.is_empty() && options.point.is_none(),
-            "the pages describe the default sizes, so --save takes no --callers, --seconds or --point"
+            "the report describes the default sizes, so --save takes no --callers, --seconds or --point"
         );
     }
     if options.save {
@@ -399,11 +407,21 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_takes_its_own_rows_and_sweeps_and_keeps_other_results() {
+    fn the_report_and_the_readme_are_as_rendered() {
+        let [report, page] =
+            [saved::REPORT, "README.md"].map(|file| fs::read_to_string(crate::root().join(file)).unwrap());
+        let sections = saved::read(&report).unwrap();
+        let is_current =
+            saved::render(&sections) == report && readme::render(&page, &sections).unwrap() == page;
+        assert!(is_current, "run `cargo xtask bench --render`");
+        assert!(!page.contains("not measured |"), "a figure of the README is not saved");
+    }
+
+    #[test]
+    fn the_readme_takes_its_own_rows_and_sweeps() {
         let options = parse(&["--readme", "--save"]).unwrap();
         assert!(options.takes(Kind::Rows) && options.takes(Kind::Sweeps) && options.saves_times());
-        assert!(options.wants("commit-zipf") && options.wants("data-built-in") && !options.wants("tell"));
-        assert!(options.scope() == page::Scope::Chosen);
+        assert!(options.wants("failover") && options.wants("rank-built-in") && !options.wants("tell"));
     }
 
     /// Counts are compared within a profile; each form has its own.

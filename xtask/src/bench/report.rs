@@ -1,18 +1,15 @@
-//! What is printed, and what is saved: the machine, every row's figures, ratios and goals.
+//! The result of a run of rows: every side's figures, ratios and goals, as printed text and as sections of the report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter::once,
-    path::{Path, PathBuf},
 };
 
-use anyhow::Result;
 use serde::Serialize;
 
 use super::{
-    figures::{Judged, Samples, Spread, judge, short, with_failure},
+    figures::{Judged, Samples, Spread, judge, short},
     machine::Machine,
-    page::{self, Scope},
     passes::Measured,
     rows::{Goal, Row},
     saved,
@@ -40,20 +37,11 @@ struct RowReport<'a> {
 #[derive(Serialize)]
 struct SideReport<'a> {
     name: &'a str,
-    #[serde(skip)]
-    kind: SideKind,
     figures: BTreeMap<String, Spread>,
     /// How many passes have failed, if any has.
     failure: Option<String>,
     /// Ours as a multiple of this side's, pass by pass.
     ours_over_it: BTreeMap<String, Spread>,
-}
-
-/// The column of the manual's table that shows a side.
-enum SideKind {
-    Ours,
-    Other,
-    Peer,
 }
 
 impl<'a> Report<'a> {
@@ -78,33 +66,15 @@ impl<'a> Report<'a> {
         );
     }
 
-    /// Overwrites the saved results and the manual's table, and returns the file of the results.
-    pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
-        let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
-        for row in &self.rows {
+    /// A section of the saved report for each row.
+    pub fn sections(&self) -> String {
+        let run = self.machine.describe(self.runs);
+        let section = |row: &RowReport<'_>| {
             let failures = row.sides.iter().filter_map(|side| Some((side.name, side.failure.as_deref()?)));
-            results += &saved::section(row.name, row.work, &row.table(), failures);
-        }
-        page::save(root, "rows.md", &results, scope, "performance.md", |text| {
-            page::replace(text, "rows", |table| fill(table, &self.rows, scope))
-        })
+            saved::section(row.name, row.work, &row.table(), failures, &run)
+        };
+        self.rows.iter().map(section).collect()
     }
-}
-
-/// Fills the manual's table. The first two cells of a line name its row and its figure.
-fn fill(table: &str, rows: &[RowReport<'_>], scope: Scope) -> String {
-    let line = |line| {
-        let mut cells = page::cells(line);
-        let row = rows.iter().find(|row| row.name == page::quoted(&cells[0]));
-        if row.is_none() && scope == Scope::Chosen {
-            return cells;
-        }
-        cells.resize(2, String::new());
-        let figures = row.map(|row| row.cells(page::quoted(&cells[1]))).unwrap_or_default();
-        cells.extend(figures.map(|cell| if cell.is_empty() { "–".into() } else { cell.join("<br>") }));
-        cells
-    };
-    page::table(table.lines().take(1).map(page::cells).chain(table.lines().skip(2).map(line)))
 }
 
 impl<'a> RowReport<'a> {
@@ -118,11 +88,6 @@ impl<'a> RowReport<'a> {
             let ratio = |figure: &String| Some((figure.clone(), ours?.over(theirs, figure)?));
             SideReport {
                 name,
-                kind: match n {
-                    0 => SideKind::Ours,
-                    _ if row.sides.get(n).is_some_and(|side| !side.is_peer) => SideKind::Other,
-                    _ => SideKind::Peer,
-                },
                 figures: theirs.spreads(),
                 failure: theirs.failure(),
                 ours_over_it: theirs.names().filter(|_| n > 0).filter_map(ratio).collect(),
@@ -147,28 +112,7 @@ impl<'a> RowReport<'a> {
             };
             once(figure.clone()).chain(self.sides.iter().map(cell)).collect()
         };
-        page::table(once(head).chain(figures.into_iter().map(line)))
-    }
-
-    /// One figure of Millet, of the other sides, and of the peers.
-    fn cells(&self, figure: &str) -> [Vec<String>; 3] {
-        let [mut ours, mut others, mut peers] = [const { Vec::new() }; 3];
-        for side in &self.sides {
-            let ratio = side.ours_over_it.get(figure).map(|ratio| format!(" (× {})", short(ratio.median)));
-            let text = match (side.figures.get(figure), &side.kind) {
-                (Some(spread), SideKind::Ours) => Some(spread.show()),
-                (Some(spread), _) => Some(short(spread.median) + &ratio.unwrap_or_default()),
-                (None, _) if side.figures.is_empty() => None,
-                (None, _) => continue,
-            };
-            let text = with_failure(text, side.failure.as_deref()).unwrap_or_else(|| "not measured".into());
-            match side.kind {
-                SideKind::Ours => ours.push(text),
-                SideKind::Other => others.push(format!("{}: {text}", side.name)),
-                SideKind::Peer => peers.push(format!("{}: {text}", side.name)),
-            }
-        }
-        [ours, others, peers]
+        saved::table(once(head).chain(figures.into_iter().map(line)))
     }
 
     fn print(&self) {
@@ -217,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_pass_is_shown_as_failed_and_only_a_skipped_side_as_not_measured() {
+    fn a_failed_side_is_told_apart_from_a_skipped_one() {
         let row: Row = serde_json::from_str(
             r#"{"name": "ask", "work": "", "sides": [{"name": "millet"}, {"name": "floor"}],
                 "goals": [], "peers": ["peer"], "missing": []}"#,
@@ -230,8 +174,8 @@ mod tests {
         measured.keep(1, &row, "floor", Ok(BTreeMap::from([("per_s".into(), 1.0)])));
         let report = RowReport::new(&row, &measured.samples);
         assert_eq!(
-            report.cells("per_s").concat(),
-            ["**failed in 2 of 2 passes**", "floor: 1.00, **failed in 1 of 2 passes**", "peer: not measured"]
+            report.sides.iter().map(|side| side.failure.as_deref()).collect::<Vec<_>>(),
+            [Some("failed in 2 of 2 passes"), Some("failed in 1 of 2 passes"), None]
         );
         assert!(report.table().contains("| per_s | failed | 1.00 (1.00 .. 1.00) | – |"));
     }
@@ -260,16 +204,5 @@ mod tests {
         assert!(report.sides[0].ours_over_it.is_empty());
         assert_eq!(report.sides[1].ours_over_it["per_s"].median, 0.8);
         assert_eq!(report.goals.iter().map(|g| g.met).collect::<Vec<_>>(), [Some(true), Some(false), None]);
-        let (table, rows) =
-            ("| head |\n|---|\n| `ask` | asks, `per_s` | old |\n| `gone` | `per_s` | old |", [report]);
-        let filled = fill(table, &rows, Scope::All);
-        assert_eq!(fill(table, &rows, Scope::Chosen), filled.replace("– | – | –", "old"));
-        assert_eq!(
-            filled.lines().skip(2).collect::<Vec<_>>(),
-            [
-                "| `ask` | asks, `per_s` | 8.00 (8.00 .. 8.00) | floor: 10.0 (× 0.800) | peer: not measured |",
-                "| `gone` | `per_s` | – | – | – |",
-            ]
-        );
     }
 }

@@ -1,5 +1,5 @@
 // `npm run loss [SECONDS] [ROW...]`: the age of the newest position in Chromium, over WebTransport and WebSocket at
-// the same time, on a line that loses packets. docs/clients/packet-loss.md has the method and the figures.
+// the same time, on a line that loses packets. benches/README.md has the method.
 /* global window, Millet, MilletWebTransport, players -- in the functions that run in the page */
 
 import { deepEqual, ok } from "node:assert/strict";
