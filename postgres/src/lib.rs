@@ -1,4 +1,4 @@
-//! Grain state in PostgreSQL. docs/postgres.md has the setup, the schema and the rules P1 to P10.
+//! Grain state in PostgreSQL. contributing/postgres.md has the schema and the rules P1 to P10.
 //!
 //! The store must refuse a grain's former owner, keep up with many small writes, and notice when a failover has lost
 //! some. It uses these techniques:

@@ -243,7 +243,7 @@ fn raft(out: &mut Exposition, member: &Member) {
     }
 }
 
-/// The names match docs/architecture.md.
+/// The names match contributing/node.md.
 fn group_name(group: u32) -> &'static str {
     match group {
         0 => "meta",

@@ -35,7 +35,7 @@
 //! | `resolve`, `mismatch`, `quote` | numbers and bytes that callers send as strings |
 //! | `travel`, `parameters`, `skips` | a call's arguments: from JSON to MessagePack, renamed ones, unknown ones |
 //!
-//! In this crate, a *text* is a JSON string, a *member* a name with its value, and an *item* an element of a list.
+//! In this module, a *text* is a JSON string, a *member* a name with its value, and an *item* an element of a list.
 
 mod collect;
 mod copy;

@@ -52,7 +52,7 @@ pub(crate) const SPOILED: &[u8] = b"\xff";
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Guess<'a> {
     Text,
-    /// A number, wherever this crate would write that number as this text.
+    /// A number, wherever this module would write that number as this text.
     Number,
     /// A number if it has one of these addresses, which are sorted.
     Chosen(&'a [usize]),

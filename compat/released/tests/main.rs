@@ -4,6 +4,7 @@
 mod chat;
 mod fourth;
 mod jobs;
+mod packages;
 mod third;
 
 // The samples of 6bfb1ff8 and their tests share this program, which answers to the names of their crates.

@@ -192,5 +192,6 @@ async fn r26_a_hung_runtime_is_given_up() {
     let sent: usize = rig.link.sent.iter().map(|s| s.load(Ordering::Relaxed)).sum();
     let end = tokio::time::Instant::now() + Duration::from_secs(5);
     until_async("time passes", async || tokio::time::Instant::now() >= end, SOON).await;
-    assert_eq!(sent, rig.link.sent.iter().map(|s| s.load(Ordering::Relaxed)).sum(), "renews nothing");
+    let sent_now: usize = rig.link.sent.iter().map(|s| s.load(Ordering::Relaxed)).sum();
+    assert_eq!(sent, sent_now, "renews nothing");
 }

@@ -1,7 +1,7 @@
 //! The port `api`: grain calls from outside the cluster, by gRPC ([`Api`]) or plain POST ([`PlainPost`]).
 //!
 //! A server mounts [`router`] on its API listener. [`JsonCaller`] makes such calls within the process. Calls leave
-//! through `millet_core::Caller`; this crate finds no grain and runs no turn. The connection guards, status repair,
+//! through `millet_core::Caller`; this module finds no grain and runs no turn. The connection guards, status repair,
 //! health and reflection are re-exported from `grpc`.
 
 #![cfg_attr(not(feature = "reflection"), allow(dead_code, reason = "the router uses it"))]

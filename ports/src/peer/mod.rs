@@ -1,4 +1,4 @@
-//! The transport of calls between nodes (docs/architecture.md, listeners).
+//! The transport of calls between nodes (contributing/node.md, listeners).
 //!
 //! Calls are small and many, so they are pipelined and batched. A *link* to a peer has a few *lanes*: connections that
 //! carry length-prefixed frames, each with many calls or answers. A gRPC stream beside them keeps the link alive. Flow

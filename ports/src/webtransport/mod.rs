@@ -1,7 +1,7 @@
 //! Players' connections over WebTransport (docs/clients/webtransport.md).
 //!
 //! Over TCP, one lost packet delays everything behind it (head-of-line blocking), which makes positions in a game late.
-//! WebTransport runs on QUIC, and gives a browser unreliable datagrams beside reliable streams. This crate is only the
+//! WebTransport runs on QUIC, and gives a browser unreliable datagrams beside reliable streams. This module is only the
 //! transport, built on quinn. It hands the gateway one stream and the datagrams. The gateway serves that stream as it serves
 //! a TCP socket, so no rule of sessions lives here.
 //!

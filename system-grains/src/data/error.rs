@@ -1,4 +1,4 @@
-//! The error of every operation of this crate.
+//! The error of every operation of this module.
 
 use std::fmt::Display;
 

@@ -2,7 +2,7 @@
 //!
 //! A gateway can crash at any time, so whatever must outlive a socket lives here. These are ordinary sharded grains on the
 //! public API. They get a single activation, fencing and failover from the platform, and add no consensus of their own.
-//! The rules are the pure state machines `millet_edge::login` and `millet_edge::stream`; this crate is their driver. The
+//! The rules are the pure state machines `millet_edge::login` and `millet_edge::stream`; this module is their driver. The
 //! opening of `millet-edge` walks a resume through both crates.
 //!
 //! Invariants:

@@ -1,6 +1,6 @@
 //! Computes watched views on their grains' nodes (C7). `millet_edge::view` has the protocol, and the gateway's side.
 //!
-//! A view is a method whose result clients watch. The grain does not say what has changed. Instead, this crate calls the
+//! A view is a method whose result clients watch. The grain does not say what has changed. Instead, this module calls the
 //! method again after the grain's exclusive turns, compares the result with the last one, and makes a patch. Each watched
 //! view of an activation has one task for that, a `source`, whatever the number of gateways and clients. A view that nobody
 //! watches has none.

@@ -102,6 +102,9 @@ fn file(rows: &[Row], members: &[Member], path: &str, text: &str) -> BTreeSet<St
     let own = module[..module.len().min(2)].join("/");
     let Some(at) = row_of(rows, &own).or_else(|| row_of(rows, home)) else { return found };
     let allowed = allowed(rows, at);
+    // A local module may have the name of a package, so only the dependencies count.
+    let imports = members.iter().find(|member| member.folder == home).map_or(&[][..], |it| &it.imports);
+    let others: Vec<_> = members.iter().filter(|member| imports.contains(&member.name)).collect();
     let source = Source::read(path, text, false);
     let code: Vec<&str> = source.product_lines().map(|(_, line)| line).collect();
     for named in written_paths(&code.join("\n")) {
@@ -109,7 +112,7 @@ fn file(rows: &[Row], members: &[Member], path: &str, text: &str) -> BTreeSet<St
             found.insert(format!("names {}, which it must never know; see {PAGE}", named[0]));
         }
         let ups = named.iter().take_while(|part| *part == "super").count();
-        let other = members.iter().find(|member| member.name.replace('-', "_") == named[0]);
+        let other = others.iter().find(|member| member.name.replace('-', "_") == named[0]);
         let (package, top) = match other {
             Some(other) => (other.folder.as_str(), named.get(1)),
             None if named[0] == "crate" => (home, named.get(1)),
@@ -169,7 +172,8 @@ mod tests {
 
     /// What is said about one file with this code.
     fn says_of(path: &str, code: &str) -> Vec<String> {
-        let members = ["core", "meta", "ports", "admin"].map(|name| Member::of(name, name, &[], &[]));
+        let members = [("core", &[][..]), ("meta", &[]), ("ports", &["meta"]), ("admin", &["ports"])]
+            .map(|(name, imports)| Member::of(name, name, imports, &[]));
         let tree = Tree::from([(PAGE.to_owned(), format!("{HEAD}\n{ROWS}")), (path.into(), code.into())]);
         check(&tree, &members).iter().map(Finding::to_string).collect()
     }

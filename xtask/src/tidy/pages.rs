@@ -11,7 +11,12 @@ const ERRORS_SOURCE: &str = "core/src/error.rs";
 const ERRORS: &str = "docs/errors.md";
 const CONFIG_SOURCE: &str = "world/src/config";
 const CONFIG: &str = "docs/config.md";
-const WALKS: &[&str] = &["docs/architecture.md"];
+const WALKS: &[&str] = &[
+    "docs/architecture.md",
+    "contributing/walks.md",
+    "contributing/node.md",
+    "contributing/what-to-touch.md",
+];
 const README: &str = "README.md";
 const README_SOURCE: &str = "samples/hello/src/main.rs";
 /// Pages with Rust code, and the compiled files or folders that it is taken from.

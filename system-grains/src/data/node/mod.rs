@@ -1,7 +1,7 @@
 //! Routes operations on a grain's data to the node that may write it, in a running cluster.
 //!
 //! A write from outside must not race with the grain's turns. So a request travels as a call of a reserved method that
-//! every grain has. The directory routes it as any call, but it reaches this crate's handler instead of the grain's code.
+//! every grain has. The directory routes it as any call, but it reaches this module's handler instead of the grain's code.
 //! The handler has the runtime end the activation after its turn, and run a job before the next activation loads anything.
 //!
 //! Invariants:
