@@ -15,11 +15,15 @@ const APART: [(&str, &str); 3] = [
     ("millet-macros", "trybuild would compile each dev-dependency once more"),
 ];
 
+/// The packages here only re-export, and have no tests.
+const STUBS: &str = "compat/packages/";
+
 /// Prints every difference; true if there is none.
 pub fn run(root: &Path) -> Result<bool> {
     let whole = builds(root, &["--workspace"])?;
     let mut members = workspace::members(&workspace::metadata(root)?);
     members.retain(|member| APART.iter().all(|(name, _)| *name != member.name));
+    members.retain(|member| !member.folder.starts_with(STUBS));
     let each =
         parallel::map(&members, parallel::cores(), |_, member| builds(root, &["--package", &member.name]));
     let mut found = Vec::new();

@@ -24,10 +24,14 @@ pub use millet_ports::security;
 pub use millet_runtime::hooks;
 #[doc(inline)]
 pub use millet_world as world;
-#[doc(inline)]
-pub use millet_world::config;
 pub use node::{ConsolePage, DataFile, Figures, Memory, Node, NodeBuilder, StartError, Stats};
 pub use system_grains::*;
+
+/// A node's settings: a TOML file, overridden by the environment (`MILLET_SECTION_KEY`), and parsed once at the start.
+pub mod config {
+    #[doc(inline)]
+    pub use millet_world::config::*;
+}
 
 /// What a build stores and serves, and what breaks between two builds.
 pub mod manifest {
