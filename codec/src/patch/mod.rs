@@ -13,13 +13,13 @@
 //! - A patch does not name its base. The caller must apply it to the value that it was made from.
 //!
 //! ```
-//! # use crate::patch::Value;
+//! # use millet_codec::patch::Value;
 //! let old = Value::from_json(r#"{"name":"Ada","x":1}"#)?;
 //! let new = Value::from_json(r#"{"name":"Ada","x":2}"#)?;
 //! let patch = old.diff(&new).expect("they differ");
 //! assert_eq!(patch, [0xb2, 0x81, 0x12]);
 //! assert_eq!(Value::from_snapshot(old.snapshot())?.apply(&patch)?, new);
-//! # Ok::<(), crate::patch::Error>(())
+//! # Ok::<(), millet_codec::patch::Error>(())
 //! ```
 //!
 //! The three bytes mean: an edit of two steps; keep one member; give the next the value 2.

@@ -11,16 +11,17 @@
 //!
 //! # The walk of a resume
 //!
-//! A player's connection to gateway A breaks, and the client comes back at gateway B. `players/` is the grains' crate.
+//! A player's connection to gateway A breaks, and the client comes back at gateway B.
+//! `players/` is `system-grains/src/players`.
 //!
 //! 1. A's `listen/connection.rs` waits until none of the connection's calls can start, and reports the end to the user's
-//!    grain. If A has crashed, `players/src/watches.rs` reports it when A's node session ends. The grace period begins.
+//!    grain. If A has crashed, `players/watches.rs` reports it when A's node session ends. The grace period begins.
 //! 2. The client connects to B. It sends `millet.login` with the old connection's secret and its position in each stream.
 //!    `link/session.rs` keeps the positions and hashes the secret. `listen/hub.rs` calls the user's grain, with retries.
-//! 3. `players/src/user.rs` feeds the login to the state machine in `login/mod.rs`, and `login/record.rs` checks the secret.
+//! 3. `players/user.rs` feeds the login to the state machine in `login/mod.rs`, and `login/record.rs` checks the secret.
 //!    The grain asks B whether the client still waits (E5). If the old connection's end is not known yet, it tells A to end
 //!    it, and waits at most 250 ms for that (E4).
-//! 4. `players/src/user/driver.rs` stores the new connection (E3). Only then does `players/src/user/jobs.rs` send B the
+//! 4. `players/user/driver.rs` stores the new connection (E3). Only then does `players/user/jobs.rs` send B the
 //!    admission, which has the session's number and its rooms.
 //! 5. B receives it in `listen/address.rs`. `link/places.rs` subscribes to the user's stream and to each room, from the
 //!    client's positions (E27). If B has no copy of a stream, `listen/feeds.rs` attaches to the stream's grain, whose

@@ -32,7 +32,7 @@
 //! | [`Lent`] | the user's grain object, while the runtime runs nothing else on it |
 //! | `BorrowedGrain` | an `Active` with its `Lent`: runs turns that can be rolled back |
 
-// The examples here are copies of compiled code, which tidy compares. `moved_rows test --doc` cannot build them alone.
+// The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 
 mod active;
