@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn every_system_type_is_classified() {
-        let (mut paths, mut found) = (vec![PathBuf::from("../../system-grains")], Vec::new());
+        let (mut paths, mut found) = (vec![PathBuf::from("src")], Vec::new());
         while let Some(path) = paths.pop() {
             paths.extend(fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
             let code = fs::read_to_string(&path).unwrap_or_default();
