@@ -20,13 +20,13 @@
 //!    `link/session.rs` keeps the positions and hashes the secret. `listen/hub.rs` calls the user's grain, with retries.
 //! 3. `players/user.rs` feeds the login to the state machine in `login/mod.rs`, and `login/record.rs` checks the secret.
 //!    The grain asks B whether the client still waits (E5). If the old connection's end is not known yet, it tells A to end
-//!    it, and waits at most 250 ms for that (E4).
+//!    it, and normally waits at most 250 ms for that (E4).
 //! 4. `players/user/driver.rs` stores the new connection (E3). Only then does `players/user/jobs.rs` send B the
 //!    admission, which has the session's number and its rooms.
 //! 5. B receives it in `listen/address.rs`. `link/places.rs` subscribes to the user's stream and to each room, from the
 //!    client's positions (E27). If B has no copy of a stream, `listen/feeds.rs` attaches to the stream's grain, whose
 //!    `stream/owner.rs` sends its replay buffer.
-//! 6. B answers the login. `link/streams.rs` sends what follows each position, and `hub.rs` finds a gap where the copy
+//! 6. B answers the login. `link/streams.rs` sends what follows each position, and `src/hub.rs` finds a gap where the copy
 //!    no longer reaches back that far. Live messages follow by the same code (E13).
 //!
 //! # Modules
