@@ -3,11 +3,9 @@
 //!
 //! Each peer has a file with its counter. `row` has the work; `drive` and `memory` are the files that measure Millet.
 
-mod actix;
 #[cfg(feature = "mimalloc")]
 #[path = "../../../server/allocator/src/lib.rs"]
 mod allocator;
-mod coerce;
 #[expect(dead_code, reason = "the peers do not run every row")]
 #[path = "../../src/drive.rs"]
 mod drive;
@@ -39,15 +37,8 @@ fn main() -> Result<()> {
 
 fn run(row: &str, peer: &str) -> Result<Figures> {
     match (row, peer) {
-        ("ask-key", "coerce") => in_pool(async { row::ask_key(coerce::Counters::start().await?).await }),
         ("ask-key", "xtra") => in_pool(async { row::ask_key(xtra::Counters::start()).await }),
-        ("ask-one", "coerce") => in_pool(async { row::ask_one(coerce::Counters::start().await?).await }),
         ("ask-one", "xtra") => in_pool(async { row::ask_one(xtra::Counters::start()).await }),
-        ("tell", "actix") => actix::in_system(async { row::tell(actix::Mailbox::start()).await }),
-        ("tell", "coerce") => in_pool(async { row::tell(coerce::Counters::start().await?).await }),
-        ("mailbox", "actix") => actix::in_system(async { row::mailbox(actix::Mailbox::start()).await }),
-        ("mailbox", "coerce") => in_pool(async { row::mailbox(coerce::Counters::start().await?).await }),
-        ("activate", "actix") => actix::in_system(actix::spawn()),
         ("idle-bytes", "rio-rs") => rio::idle_bytes(),
         ("remote-64", "rio-rs") => rio::with_server(|counters, pid| row::remote(counters, 64, pid)),
         ("remote-256", "rio-rs") => rio::with_server(|counters, pid| row::remote(counters, 256, pid)),

@@ -10,7 +10,7 @@ use crate::{
     drive::{self, Target},
     floors::cell::Cells,
     node::{Grains, with_node},
-    row::{Figures, Goal, Row, Side, Size},
+    row::{Figures, Row, Side, Size},
 };
 
 /// Measures activations a second of a sharded type.
@@ -18,10 +18,10 @@ pub const ROW: Row = Row {
     name: "activate",
     work: "one task of the grains' pool asks 1,000,000 counters once each: claim, entry in the catalog, \
            activation, one turn, reply; activations a second. Ours: a whole node in memory, sharded type, no \
-           store. Floor: a cell without a task, its entry in the map and one ask. actix only spawns",
+           store. Floor: a cell without a task, its entry in the map and one ask",
     sides: &[Side::new("millet", millet), Side::new("keyed cell", cells)],
-    goals: &[Goal::at_least("per_s", 1.1).times("actix")],
-    peers: &["actix"],
+    goals: &[],
+    peers: &[],
     missing: &[],
 };
 

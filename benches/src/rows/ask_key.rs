@@ -23,7 +23,7 @@ pub const ROW: Row = Row {
         Goal::at_least("per_s", 0.6).times("keyed cell"),
         Goal::at_least("per_s", 1.0).times("tokio mpsc"),
     ],
-    peers: &["coerce", "xtra"],
+    peers: &["xtra"],
     missing: &[],
 };
 

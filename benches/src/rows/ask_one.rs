@@ -18,7 +18,7 @@ pub const ROW: Row = Row {
            is timed, the clock's own cost is in the figure. Sides as in ask-key",
     sides: &[Side::new("millet", millet), Side::new("keyed cell", cells), Side::new("tokio mpsc", channels)],
     goals: &[Goal::at_most("p50_us", 0.15)],
-    peers: &["coerce", "xtra"],
+    peers: &["xtra"],
     missing: &[],
 };
 

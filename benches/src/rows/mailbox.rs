@@ -29,14 +29,13 @@ pub const ROW: Row = Row {
         Side::new("tokio mpsc", channels),
     ],
     goals: &[
-        Goal::at_most("p16_ms", 0.7).times("actix"),
         Goal::at_most("p1_ms", 2.0).by(BARE),
         Goal::at_most("p2_ms", 2.0).by(BARE),
         Goal::at_most("p4_ms", 2.0).by(BARE),
         Goal::at_most("p8_ms", 2.0).by(BARE),
         Goal::at_most("p16_ms", 2.0).by(BARE),
     ],
-    peers: &["actix", "coerce"],
+    peers: &[],
     missing: &[],
 };
 

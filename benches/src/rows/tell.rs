@@ -29,12 +29,10 @@ pub const ROW: Row = Row {
         Side::new("tokio mpsc", channels),
     ],
     goals: &[
-        Goal::at_least("p1_per_s", 1.5).times("actix"),
-        Goal::at_least("p4_per_s", 1.5).times("actix"),
         // No fall, within what rounds differ by.
         Goal::at_least("p4_over_p1", 0.95),
     ],
-    peers: &["actix", "coerce"],
+    peers: &[],
     missing: &[],
 };
 
