@@ -1,5 +1,5 @@
-//! The metadata store's state machine, driven by hand for the sweeps: one replica that is its own log. Every
-//! entry passes through its bytes, as in a log.
+//! The metadata store's state machine, driven by hand for the sweep `leases`: one replica that is its own log.
+//! Every entry passes through its bytes, as in a log.
 
 use anyhow::{Result, bail};
 use millet_core::{
@@ -9,7 +9,7 @@ use millet_core::{
 use millet_raft_meta::machine::{Command, Init, Machine, Open, Renewed, Reply, Secret, Tick};
 
 /// A cluster's id, as long as one that was drawn.
-pub const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
+const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 
 /// A grain type with integer keys, as a node declares it.
 pub fn declares(name: &str, ownership: Ownership) -> Result<TypeDecl> {
@@ -21,20 +21,17 @@ pub fn type_id(name: &str) -> Result<u64> {
     Ok(GrainType::new(name)?.id())
 }
 
-/// A machine, how far its log is, and what went into it.
+/// A machine, and the length of its log.
 pub struct Replica {
     /// The metadata store's state machine.
     pub machine: Machine,
-    /// Commands in the log, in bytes, without what the log puts around each.
-    pub log_bytes: u64,
-    /// Entries in the log.
-    pub log_entries: u64,
+    log_entries: u64,
 }
 
 impl Replica {
     /// A cluster that nobody has joined.
     pub fn new() -> Result<Self> {
-        let mut replica = Self { machine: Machine::new(), log_bytes: 0, log_entries: 0 };
+        let mut replica = Self { machine: Machine::new(), log_entries: 0 };
         let init = Init { cluster: CLUSTER.into(), secret: Secret([7; 16]), generation: 1 };
         replica.apply(&Command::Init(init))?;
         Ok(replica)
@@ -44,13 +41,12 @@ impl Replica {
     pub fn apply(&mut self, command: &Command) -> Result<Reply> {
         let bytes = command.encode();
         self.log_entries += 1;
-        self.log_bytes += bytes.len() as u64;
         let (reply, _) = self.machine.apply(self.log_entries, Command::decode(&bytes)?);
         Ok(Reply::decode(&reply.encode())?)
     }
 
     /// Opens a session that is not renewed yet.
-    pub fn open(&mut self, node: u64, types: &[TypeDecl]) -> Result<SessionId> {
+    fn open(&mut self, node: u64, types: &[TypeDecl]) -> Result<SessionId> {
         let node_info = NodeInfo {
             id: NodeId(node),
             name: format!("node-{node}"),

@@ -1,13 +1,8 @@
 //! The sweeps: one file each, in the order in which they are printed.
 
 mod data;
-mod depth;
 mod grains;
-mod heartbeats;
 mod leases;
-mod nodes;
-mod payload;
-mod shards;
 
 pub use self::data::rank::install as install_boards;
 use crate::sweep::Sweep;
@@ -15,11 +10,6 @@ use crate::sweep::Sweep;
 /// Every sweep, in the order in which they are printed.
 pub const SWEEPS: &[Sweep] = &[
     grains::SWEEP,
-    nodes::SWEEP,
-    depth::SWEEP,
-    payload::SWEEP,
-    shards::SWEEP,
-    heartbeats::SWEEP,
     leases::SWEEP,
     data::saves::BUILT_IN,
     data::saves::POSTGRES,
