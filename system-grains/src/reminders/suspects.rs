@@ -1,13 +1,20 @@
 //! Finds the reminders whose calls end a process (T17). Pure, and stored with the page.
 //!
-//! After a node's death, a try is stored before it runs. A death during such a try counts against its reminder. After two
-//! it runs alone, and after two more it is parked. With the first death, and one that is seen late, that is six at most.
+//! The technique is that of an inbox ([`millet_commit::rules::deaths`]). After a node's death, a try is stored before it
+//! runs, and a death during such a try counts against its reminder. After two it runs alone, and at [`PARKED_AT`] it is
+//! parked. With the first death, and one that is seen late, that is six at most.
+//!
+//! A message runs in the activation that stores its count. A reminder's page calls another grain, often on another node,
+//! and can outlive it or move meanwhile. So this rule differs from an inbox's:
+//!
+//! - Each reminder stores the times between which a death counts. An inbox stores one session and time for all marks.
+//! - A reminder runs alone in the cluster, after two deaths. A message runs alone on its node, after one.
+//! - Deaths that are more than an hour apart do not add up. A message keeps its count.
 
-use millet_runtime::commit::Deaths;
+use millet_commit::{Deaths, rules::deaths::PARKED_AT};
 use serde::{Deserialize, Serialize};
 
 const ALONE_AFTER_DEATHS: u32 = 2;
-const PARKED_AFTER_DEATHS: u32 = 4;
 /// A death is seen when its session expires, and the longest session lasts a minute.
 pub const DEATH_SEEN_WITHIN_MS: u64 = 65_000;
 /// After so long a death no longer counts.
@@ -116,12 +123,12 @@ impl<I: Clone + PartialEq> Suspects<I> {
         match suspect.deaths {
             0 if !suspect.is_in_doubt(now_ms) => self.clear(id),
             0..ALONE_AFTER_DEATHS => {}
-            ALONE_AFTER_DEATHS..PARKED_AFTER_DEATHS => {
+            ALONE_AFTER_DEATHS..PARKED_AT => {
                 // From here on, only a death during a try that runs alone counts.
                 suspect.until_ms = 0;
                 return if suspect.moved_ms.is_some() { Verdict::Pending } else { Verdict::Alone };
             }
-            PARKED_AFTER_DEATHS.. => {
+            PARKED_AT.. => {
                 *suspect = Suspect { parked_series: Some(series), ..Suspect::default() };
                 return Verdict::Parked;
             }

@@ -22,12 +22,15 @@
 //! - Counts that cannot be read are taken as empty. They never block an inbox.
 //!
 //! `inbox/counting.rs` stores the counts, and `rules/plan.rs` parks by them.
+//!
+//! Reminders use the same technique and the same [`PARKED_AT`]. Their rule says where it differs
+//! (`system-grains/src/reminders/suspects.rs`).
 
 use bytes::Bytes;
 use millet_core::{SessionId, store::MessageId};
 use serde::{Deserialize, Serialize};
 
-/// The count of deaths at which a message is parked. Its first try, which is not counted, may have caused two more.
+/// The count of deaths at which a message or a reminder is parked. Its first, uncounted try may have caused two more.
 pub const PARKED_AT: u32 = 4;
 /// The most suspects that run together. If their node dies, each must run alone, with two commits.
 pub const AT_ONCE: usize = 128;
