@@ -40,7 +40,7 @@ const CREATE: &str = concat!(
     include_str!("../sql/views.sql"),
 );
 
-/// What follows `create index`, for the index that finds a grain in the views. It costs a new state 20 µs. A hash
+/// What follows `create index`, for the index that finds a grain in the views. It costs a new state little. A hash
 /// depends on no collation. The lift leaves it to the operator, because it takes long to build on a large table.
 pub(crate) const KEY_INDEX: &str = "heads_by_key on @.heads using hash ((@.key_parts(key) ->> 0))";
 

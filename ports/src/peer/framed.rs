@@ -1,5 +1,5 @@
 //! The wire format of a call lane: the dialler's preface, then frames both ways, each after a big-endian `u32` length.
-//! A lane needs no multiplexing, and HTTP/2 would double a lone caller's latency (docs/performance.md).
+//! A lane needs no multiplexing, and HTTP/2 would add much to a lone caller's latency (docs/performance.md).
 
 use std::{io, time::Duration};
 
