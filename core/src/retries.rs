@@ -4,7 +4,7 @@
 use std::{ops::Add, time::Duration};
 
 use crate::{
-    ErrorKind, Method, PlatformError, Ran, RequestId, Service as _,
+    ErrorKind, Method, MethodId, PlatformError, Ran, RequestId, Service as _,
     marks::{Fingerprint, Marks},
     sabotage,
     wait::Backoff,
@@ -29,9 +29,13 @@ const PROBE: Duration = Duration::from_millis(100);
 /// Whether the method's author has said that a repeat is harmless. `&self` in Rust does not say so: such a method may
 /// publish, or call others. `NO_SIDE_EFFECTS` in a contract does.
 pub fn is_repeatable<M: Method>() -> bool {
+    let is_declared = const { M::INFO.idempotent && (!M::INFO.shared || M::Service::DESCRIPTORS.is_some()) };
+    is_declared_or_once(is_declared, M::Service::MARKS, const { M::INFO.id })
+}
+
+fn is_declared_or_once(is_declared: bool, marks: &[(MethodId, Marks)], method: MethodId) -> bool {
     sabotage!(Repeatable, return true);
-    let is_declared = !M::INFO.shared || M::Service::DESCRIPTORS.is_some();
-    (M::INFO.idempotent && is_declared) || Marks::of::<M::Service>(M::INFO.id).once.is_some()
+    is_declared || marks.iter().any(|(id, marks)| *id == method && marks.once.is_some())
 }
 
 /// Whether the error says that a method has run, and that its result is too large for a message.

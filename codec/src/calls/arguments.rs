@@ -9,7 +9,7 @@ use serde::{
     ser::SerializeMap,
 };
 
-use crate::json::{parameters::Parameters, travel};
+use crate::json::{self, parameters::Parameters, travel};
 
 /// So many names of one call are matched to parameters. Later ones count as not sent, which can only refuse the call.
 const MATCHED_NAMES: usize = 1024;
@@ -104,9 +104,9 @@ impl<T: Serialize + DeserializeOwned, Rest: WritableArguments> WritableArguments
 }
 
 /// Arguments with their names, which are written as a caller of this build writes them.
-pub(super) struct WithNames<A>(pub(super) A, pub(super) &'static [&'static str]);
+pub(super) struct WithNames<'a, A>(pub(super) &'a A, pub(super) &'static [&'static str]);
 
-impl<A: WritableArguments> Serialize for WithNames<A> {
+impl<A: WritableArguments> Serialize for WithNames<'_, A> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.0.write_all(self.1, to.serialize_map(Some(self.1.len()))?)
     }
@@ -132,8 +132,18 @@ pub(super) struct Names<'a> {
 }
 
 impl Names<'_> {
-    pub(super) fn reader<A>(&self) -> Named<'_, A> {
-        Named(self, PhantomData)
+    /// Replaces the arguments in `place`, if they can be read.
+    #[inline]
+    pub(super) fn read_into<'de, A: Arguments, D: Deserializer<'de>>(
+        &self,
+        place: &mut A,
+        from: D,
+    ) -> Result<(), D::Error> {
+        match from.deserialize_struct("Arguments", self.known, Named(self, PhantomData)) {
+            Ok(arguments) => *place = arguments,
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     #[inline]
@@ -150,21 +160,7 @@ impl Names<'_> {
 }
 
 /// Reads arguments with these names.
-pub(super) struct Named<'a, A>(&'a Names<'a>, PhantomData<A>);
-
-impl<A> Clone for Named<'_, A> {
-    fn clone(&self) -> Self {
-        Self(self.0, PhantomData)
-    }
-}
-
-impl<'de, A: Arguments> DeserializeSeed<'de> for Named<'_, A> {
-    type Value = A;
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<A, D::Error> {
-        from.deserialize_struct("Arguments", self.0.known, self)
-    }
-}
+struct Named<'a, A>(&'a Names<'a>, PhantomData<A>);
 
 impl<'de, A: Arguments> Visitor<'de> for Named<'_, A> {
     type Value = A;
@@ -220,11 +216,14 @@ impl Visitor<'_> for IndexIn<'_> {
 }
 
 /// The parameters that a call has under another name, each with that name. Fails as [`Parameters::assign`] does.
-pub(super) fn renamed(bytes: &[u8], parameters: Parameters<'_>) -> Result<Vec<(String, String)>, String> {
+pub(super) fn renamed(
+    bytes: &[u8],
+    parameters: Parameters<'_>,
+) -> Result<Vec<(String, String)>, json::Error> {
     // What is no map of names has no renamed argument, and its reader reports what else is wrong.
     let sent = rmp_serde::Deserializer::from_read_ref(bytes).deserialize_map(SentNames).unwrap_or_default();
     let mut sent = Vec::from_iter(sent.into_iter().map(|name| (name.clone(), name)));
-    parameters.assign(&mut sent).map_err(|e| e.to_string())?;
+    parameters.assign(&mut sent)?;
     sent.retain(|(known, sent)| known != sent);
     Ok(sent)
 }

@@ -10,6 +10,7 @@ pub mod fingerprint;
 #[doc(hidden)]
 pub mod pages;
 mod protobuf;
+mod reading;
 #[doc(hidden)]
 pub mod returned;
 mod weight;
@@ -17,7 +18,6 @@ mod weight;
 use std::{convert::Infallible, marker::PhantomData};
 
 pub use arguments::{Arguments, WritableArguments, argument};
-use arguments::{Names, WithNames};
 use bytes::Bytes;
 #[doc(inline)]
 pub use millet_core::retries::is_result_too_large;
@@ -25,14 +25,11 @@ use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
     retries::{LARGE_RESULT, UNSENT},
 };
-use serde::{
-    Serialize,
-    de::{DeserializeOwned, DeserializeSeed},
-};
+use serde::{Serialize, de::DeserializeOwned};
 pub use weight::heap_bytes;
 
 use crate::json::{
-    named::{self, Written, skipped},
+    named::{self, Writer, Written, ambiguous},
     parameters::Parameters,
     travel,
 };
@@ -93,10 +90,10 @@ pub fn decode_message_result<T: prost::Message + Default>(
     place: &str,
 ) -> Result<T, CallError<Refusal>> {
     match outcome {
-        Ok(bytes) => protobuf::decode(bytes).map_err(|e| unreadable(place, &e)),
+        Ok(bytes) => protobuf::decode(bytes).map_err(|e| unreadable(place, &e).into()),
         Err(CallError::App(AppError::Refusal(r))) => Err(CallError::App(r)),
         Err(CallError::App(AppError::Encoded(_))) => {
-            Err(unreadable(place, &"a Rust-first error; the grain is of another version"))
+            Err(unreadable(place, &"a Rust-first error; the grain is of another version").into())
         }
         Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
     }
@@ -119,15 +116,19 @@ pub fn encode_named_exactly<T: Serialize>(
     place: &str,
     decode: fn(Bytes) -> Result<T, ErrorKind>,
 ) -> Result<Bytes, ErrorKind> {
-    let (bytes, is_ambiguous) = within_limit(named::write(value), place)?;
+    encode_checked(&value, place, &|bytes| match &decode(bytes) {
+        Ok(read) => Some(ambiguous::digest(&read)),
+        Err(_) => None,
+    })
+}
+
+/// The digest of the value that a receiver reads from these bytes. `None` if it cannot read them.
+type ReadBack<'a> = &'a dyn Fn(Bytes) -> Option<Result<u64, crate::json::Error>>;
+
+fn encode_checked(value: named::Value<'_>, place: &str, read_back: ReadBack<'_>) -> Result<Bytes, ErrorKind> {
+    let (bytes, is_ambiguous) = within_limit(Writer::new().write(value), place)?;
     if is_ambiguous {
-        let checked = match &decode(bytes.clone()) {
-            Ok(read) => named::unchanged(value, Some(read)),
-            Err(_) => named::unchanged(value, None),
-        };
-        if let Err(why) = checked {
-            return Err(unencodable(place, &why));
-        }
+        ambiguous::check(value, read_back(bytes.clone())).map_err(|why| unencodable(place, &why))?;
     }
     Ok(bytes)
 }
@@ -150,43 +151,29 @@ fn unencodable(place: &str, why: &crate::json::Error) -> ErrorKind {
 }
 
 /// A result, or a method's own error.
+#[inline]
 fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
-    encode_named_exactly(value, place, read_again).map_err(unsent)
+    encode_any_answer(&value, place, &|bytes| {
+        let mut read = None::<T>;
+        match (reading::answer(&bytes, &mut read), &read) {
+            (Ok(()), Some(read)) => Some(ambiguous::digest(&read)),
+            _ => None,
+        }
+    })
 }
 
-fn read_again<T: Wire>(bytes: Bytes) -> Result<T, ErrorKind> {
-    match read(&bytes) {
-        Ok(value) => Ok(value),
-        Err(why) => Err(ErrorKind::Unknown { why }),
-    }
+fn encode_any_answer(value: named::Value<'_>, place: &str, read_back: ReadBack<'_>) -> Outcome {
+    encode_checked(value, place, read_back).map_err(unsent)
 }
 
 /// Reads a result, or a method's own error.
-fn read<T: Wire>(bytes: &[u8]) -> Result<T, String> {
-    let mut answer = Err(String::new());
-    on_enough_stack(bytes, &mut || {
-        answer = read_watched(bytes, PhantomData);
-        if let Ok(value) = &answer
-            && skipped::has_buffered()
-        {
-            skipped::check_buffered(bytes, value, &|other| read_watched(other, PhantomData).ok());
-        }
-    })?;
-    answer
-}
-
-#[inline]
-fn read_watched<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S::Value, String> {
-    match skipped::read(bytes, seed) {
-        Ok(value) => Ok(value),
-        Err(why) => Err(why.to_string()),
+fn decode_answer<T: Wire>(bytes: &[u8], place: &str) -> Result<T, PlatformError> {
+    let mut answer = None;
+    match (reading::answer_of(bytes, place, &mut answer), answer) {
+        (Ok(()), Some(answer)) => Ok(answer),
+        (Ok(()), None) => reading::not_read(),
+        (Err(error), _) => Err(error),
     }
-}
-
-/// Runs `decode`, which reads `bytes`. As a trait object, it leaves one copy of the code that grows the stack.
-#[inline]
-fn on_enough_stack(bytes: &[u8], decode: &mut dyn FnMut()) -> Result<(), String> {
-    named::reading(bytes, decode).map_err(|e| e.to_string())
 }
 
 /// A value from MessagePack with named fields.
@@ -195,11 +182,9 @@ fn on_enough_stack(bytes: &[u8], decode: &mut dyn FnMut()) -> Result<(), String>
 /// `BadArgument` with the path of the field. Arguments that a caller wrote as JSON are read by its rules, and
 /// none may be missing.
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
-    decoding(bytes, place, || {
-        let read =
-            if travel::is_packed(bytes) { travel::unpack(bytes) } else { named::read(bytes, PhantomData) };
-        read.map_err(|e| e.to_string())
-    })
+    let read =
+        || if travel::is_packed(bytes) { travel::unpack(bytes) } else { named::read(bytes, PhantomData) };
+    named::reading(bytes, read).flatten().map_err(|why| reading::bad(place, &why))
 }
 
 /// As [`decode_named`], for the arguments of a method, which have these `names`.
@@ -211,79 +196,24 @@ pub fn decode_arguments<A: Arguments>(
     names: &'static [&'static str],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decoding(bytes, place, || read_arguments(bytes, names, &[]))
+    let mut arguments = A::default();
+    reading::arguments(bytes, Parameters { names, aliases: &[] }, place, &mut arguments)?;
+    Ok(arguments)
 }
 
 /// As [`decode_arguments`], with the `#[formerly]` names. It also notes what tagged and flattened types skip.
 #[doc(hidden)]
+#[inline(never)]
 pub fn decode_aliased_arguments<A: WritableArguments>(
     bytes: &[u8],
     names: &'static [&'static str],
     aliases: &'static [(&'static str, &'static str)],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decoding(bytes, place, || read_and_check(bytes, names, aliases))
-}
-
-#[inline(always)]
-fn read_and_check<A: WritableArguments>(
-    bytes: &[u8],
-    names: &'static [&'static str],
-    aliases: &'static [(&'static str, &'static str)],
-) -> Result<A, String> {
-    let arguments = match read_arguments(bytes, names, aliases) {
-        Ok(arguments) if skipped::has_buffered() => WithNames(arguments, names),
-        read => return read,
-    };
-    let read = |other: &[u8]| match read_arguments(other, names, aliases) {
-        Ok(arguments) => Some(WithNames(arguments, names)),
-        Err(_) => None,
-    };
-    skipped::check_buffered(bytes, &arguments, &read);
-    Ok(arguments.0)
-}
-
-#[inline(always)]
-fn read_arguments<A: Arguments>(
-    bytes: &[u8],
-    names: &'static [&'static str],
-    aliases: &'static [(&'static str, &'static str)],
-) -> Result<A, String> {
-    let exact = Names { known: names, renamed: None };
-    if travel::is_packed(bytes) {
-        return match travel::unpack_for(bytes, Some(Parameters { names, aliases }), exact.reader()) {
-            Ok(arguments) => Ok(arguments),
-            Err(why) => Err(why.to_string()),
-        };
-    }
-    match skipped::read(bytes, exact.reader()) {
-        Ok(arguments) => Ok(arguments),
-        Err(_) => read_from_other_build(bytes, Parameters { names, aliases }),
-    }
-}
-
-/// Only calls with an unknown name, and bad ones, pay for matching names.
-#[cold]
-fn read_from_other_build<A: Arguments>(bytes: &[u8], parameters: Parameters<'static>) -> Result<A, String> {
-    let renamed = arguments::renamed(bytes, parameters)?;
-    let names = Names { known: parameters.names, renamed: Some(&renamed) };
-    read_watched(bytes, names.reader())
-}
-
-fn decoding<T>(bytes: &[u8], place: &str, decode: impl Fn() -> Result<T, String>) -> Result<T, ErrorKind> {
-    let mut decoded = Err(String::new());
-    match (on_enough_stack(bytes, &mut || decoded = decode()), decoded) {
-        (Ok(()), Ok(value)) => Ok(value),
-        (Err(why), _) | (_, Err(why)) => Err(ErrorKind::BadArgument { why: format!("{place}: {why}") }),
-    }
-}
-
-/// As [`read`], with the error that a caller gets.
-#[inline]
-fn decode_answer<T: Wire, E>(bytes: &[u8], place: &str) -> Result<T, CallError<E>> {
-    match read(bytes) {
-        Ok(value) => Ok(value),
-        Err(why) => Err(unreadable(place, &why)),
+    let mut arguments = A::default();
+    match reading::checked_arguments(bytes, Parameters { names, aliases }, place, &mut arguments) {
+        Ok(()) => Ok(arguments),
+        Err(error) => Err(error),
     }
 }
 
@@ -291,8 +221,12 @@ fn decode_answer<T: Wire, E>(bytes: &[u8], place: &str) -> Result<T, CallError<E
 pub fn encode_named_result<T: Wire, E: Wire>(result: Result<T, E>, place: &str) -> Outcome {
     match result {
         Ok(v) => encode_answer(&v, place),
-        Err(e) => Err(CallError::App(AppError::Encoded(encode_answer(&e, place)?))),
+        Err(e) => as_own_error(encode_answer(&e, place)),
     }
+}
+
+fn as_own_error(encoded: Outcome) -> Outcome {
+    Err(CallError::App(AppError::Encoded(encoded?)))
 }
 
 /// The result of a Rust-first method that may fail.
@@ -300,14 +234,12 @@ pub fn encode_named_result<T: Wire, E: Wire>(result: Result<T, E>, place: &str) 
 /// # Errors
 /// The method's, the platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_result<T: Wire, E: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<E>> {
-    match outcome {
-        Ok(bytes) => decode_answer(&bytes, place),
-        Err(CallError::App(AppError::Encoded(bytes))) => match read(&bytes) {
-            Ok(error) => Err(CallError::App(error)),
-            Err(why) => Err(unreadable(place, &why)),
-        },
-        Err(CallError::App(AppError::Refusal(r))) => Err(unreadable(place, &r)),
-        Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
+    let (mut value, mut error) = (None, None);
+    match (reading::outcome(outcome, place, &mut value, Some(&mut error)), value, error) {
+        (Err(error), ..) => Err(CallError::Platform(error)),
+        (Ok(()), Some(value), _) => Ok(value),
+        (Ok(()), None, Some(error)) => Err(CallError::App(error)),
+        (Ok(()), None, None) => reading::not_read(),
     }
 }
 
@@ -324,10 +256,11 @@ pub fn encode_named_value<T: Wire>(result: Result<T, Infallible>, place: &str) -
 /// # Errors
 /// The platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_value<T: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<Infallible>> {
-    match outcome {
-        Ok(bytes) => decode_answer(&bytes, place),
-        Err(CallError::App(e)) => Err(unreadable(place, &e)),
-        Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
+    let mut value = None;
+    match (reading::outcome(outcome, place, &mut value, None), value) {
+        (Err(error), _) => Err(CallError::Platform(error)),
+        (Ok(()), Some(value)) => Ok(value),
+        (Ok(()), None) => reading::not_read(),
     }
 }
 
@@ -367,10 +300,9 @@ fn unsent<E>(mut kind: ErrorKind) -> CallError<E> {
     CallError::Platform(PlatformError::new(ErrorKind::Unknown { why: format!("{UNSENT}{kind}") }))
 }
 
-fn unreadable<E>(place: &str, why: &dyn std::fmt::Display) -> CallError<E> {
-    CallError::Platform(PlatformError::new(ErrorKind::Unknown {
-        why: format!("{place}: the answer cannot be read: {why}"),
-    }))
+#[cold]
+fn unreadable(place: &str, why: &dyn std::fmt::Display) -> PlatformError {
+    PlatformError::new(ErrorKind::Unknown { why: format!("{place}: the answer cannot be read: {why}") })
 }
 
 /// A field that was not sent. With both traits in scope, `(&Missing::<T>::new(place)).missing(field)` is the
@@ -409,10 +341,13 @@ pub trait MissingRequired<T> {
 }
 impl<T> MissingRequired<T> for &Missing<'_, T> {
     fn missing(&self, field: &str) -> Result<T, ErrorKind> {
-        Err(ErrorKind::BadArgument {
-            why: format!("{}: field {field} is missing, and its type has no default", self.0),
-        })
+        Err(missing_field(self.0, field))
     }
+}
+
+#[cold]
+fn missing_field(place: &str, field: &str) -> ErrorKind {
+    ErrorKind::BadArgument { why: format!("{place}: field {field} is missing, and its type has no default") }
 }
 
 #[cfg(test)]

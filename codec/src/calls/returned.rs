@@ -7,7 +7,7 @@ pub use millet_core::passed::Passed;
 use millet_core::{AppError, CallError, Outcome};
 
 use super::{
-    Wire, decode_named_result, decode_named_value, encode_named_result, encode_named_value, read, unreadable,
+    Wire, decode_answer, decode_named_result, decode_named_value, encode_named_result, encode_named_value,
 };
 
 /// No `Result`: the method cannot fail.
@@ -199,6 +199,6 @@ fn decode_nested<T: Wire, E: Wire>(
         return decode_named_value(outcome, place);
     };
     // `Ctx::note_err` makes the whole value a reminder's error, and `#[once]` stores that.
-    let whole = (form == NESTED).then(|| read::<Result<T, E>>(&error).ok()?.err()).flatten();
-    whole.map_or_else(|| read(&error), Ok).map(Err).map_err(|e| unreadable(place, &e))
+    let whole = (form == NESTED).then(|| decode_answer::<Result<T, E>>(&error, place).ok()?.err()).flatten();
+    whole.map_or_else(|| decode_answer(&error, place), Ok).map(Err).map_err(CallError::Platform)
 }

@@ -53,7 +53,7 @@ impl Kind {
 
 /// A folded multiply: the xor of both halves of a 128-bit product.
 #[inline]
-fn mix(a: u64, b: u64) -> u64 {
+pub(crate) fn mix(a: u64, b: u64) -> u64 {
     let (low, high) = (a ^ 0x9E37_79B9_7F4A_7C15).carrying_mul(b ^ 0xD1B5_4A32_D192_ED03, 0);
     low ^ high
 }
@@ -66,7 +66,7 @@ fn of(kind: Kind, bits: u64) -> u64 {
 /// Inlined with `serialize_field`, so that the compiler computes it for the names of fields. Debug builds would only
 /// get larger stack frames.
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn text(text: &[u8]) -> u64 {
+pub(crate) fn text(text: &[u8]) -> u64 {
     let (words, rest) = text.as_chunks::<8>();
     let all = words.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
     of(Kind::Text, mix(all, short_word(rest)))

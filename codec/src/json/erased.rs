@@ -45,6 +45,21 @@ impl dyn Value + '_ {
     }
 }
 
+/// A place for a value of one type.
+pub(crate) trait Place {
+    /// Reads stored JSON into it, and lends the value.
+    fn fill(&mut self, json: &str, seen: &mut Seen) -> Result<&dyn Value, Error>;
+}
+
+impl<T: Serialize + for<'de> Deserialize<'de>> Place for Option<T> {
+    fn fill(&mut self, json: &str, seen: &mut Seen) -> Result<&dyn Value, Error> {
+        match read_stored(json, &[], seen) {
+            Ok(value) => Ok(self.insert(value)),
+            Err(error) => Err(error),
+        }
+    }
+}
+
 /// [`read`] for one type.
 pub(crate) type Read = fn(&str, &[usize], &mut Seen, &mut dyn FnMut(&dyn Value)) -> Result<(), Error>;
 

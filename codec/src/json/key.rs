@@ -42,7 +42,35 @@ pub(crate) fn is_doubtful(text: &str) -> bool {
     SOME.contains(text) && SOME.len() == text.len() + 2 || scalar(text).is_some()
 }
 
+/// What a key is taken for, where its type is not known.
+enum Guessed {
+    Text,
+    Spoiled,
+    Natural(u64),
+    Negative(i64),
+    Float(f64),
+    Bool(bool),
+    TooLarge,
+}
+
 impl Key<'_, '_> {
+    fn guess(&mut self) -> Guessed {
+        if self.reader.guess.has_spoiled(&self.text) {
+            return Guessed::Spoiled;
+        }
+        let Cow::Borrowed(text) = self.text else { return Guessed::Text };
+        let Some(scalar) = scalar(text) else { return Guessed::Text };
+        self.reader.seen.doubtful = true;
+        match scalar {
+            _ if !self.reader.guess.is_number(text) => Guessed::Text,
+            Scalar::Number(Number::Natural(n)) => Guessed::Natural(n),
+            Scalar::Number(Number::Negative(n)) => Guessed::Negative(n),
+            Scalar::Number(number) => number.to_f64().map_or(Guessed::TooLarge, Guessed::Float),
+            Scalar::Float(n) => Guessed::Float(n),
+            Scalar::Bool(value) => Guessed::Bool(value),
+        }
+    }
+
     fn other(&self, expected: &dyn Expected) -> Error {
         Error::invalid_type(Unexpected::Str(&self.text), expected)
     }
@@ -70,27 +98,17 @@ macro_rules! integers {
 impl<'de> Deserializer<'de> for Key<'_, 'de> {
     type Error = Error;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.reader.guess.has_spoiled(&self.text) {
-            return visitor.visit_bytes(SPOILED);
+    #[inline(never)]
+    fn deserialize_any<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
+        match self.guess() {
+            Guessed::Text => visit_text(self.text, visitor),
+            Guessed::Spoiled => visitor.visit_bytes(SPOILED),
+            Guessed::Natural(n) => visitor.visit_u64(n),
+            Guessed::Negative(n) => visitor.visit_i64(n),
+            Guessed::Float(n) => visitor.visit_f64(n),
+            Guessed::Bool(value) => visitor.visit_bool(value),
+            Guessed::TooLarge => Err(self.other(&visitor)),
         }
-        if let Cow::Borrowed(text) = self.text
-            && let Some(scalar) = scalar(text)
-        {
-            self.reader.seen.doubtful = true;
-            match (self.reader.guess.is_number(text), scalar) {
-                (false, _) => {}
-                (true, Scalar::Number(Number::Natural(n))) => return visitor.visit_u64(n),
-                (true, Scalar::Number(Number::Negative(n))) => return visitor.visit_i64(n),
-                (true, Scalar::Number(number)) => match number.to_f64() {
-                    Some(n) => return visitor.visit_f64(n),
-                    None => return Err(self.other(&visitor)),
-                },
-                (true, Scalar::Float(n)) => return visitor.visit_f64(n),
-                (true, Scalar::Bool(b)) => return visitor.visit_bool(b),
-            }
-        }
-        visit_text(self.text, visitor)
     }
 
     integers! {

@@ -75,9 +75,9 @@ pub use self::{
     quote::quote_long_integers,
 };
 use self::{
-    erased::{Read, Value},
+    erased::{Place, Read, Value},
     keep::Merged,
-    read::{Reader, Seen, read_sent, read_stored},
+    read::{Reader, Seen, read_sent},
     resolve::Guess,
     shape::Shapes,
     stack::ensure_stack,
@@ -163,22 +163,24 @@ pub struct Loaded<T> {
 /// # Errors
 /// With the path of the field that is wrong.
 pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loaded<T>, Error> {
+    let mut value = None;
+    match (load_erased(json, &mut value, erased::read::<T>), value) {
+        (Ok(kept), Some(value)) => Ok(Loaded { value, kept }),
+        (Ok(_), None) => unreachable!("a load that succeeds fills its place"),
+        (Err(error), _) => Err(error),
+    }
+}
+
+fn load_erased(json: &[u8], place: &mut dyn Place, read: Read) -> Result<Option<Kept>, Error> {
     let json = text_of(json)?;
     let mut seen = Seen { notes_variants: true, ..Seen::default() };
-    let (value, mended) = match read_stored::<T>(json, &[], &mut seen) {
-        Ok(value) => (value, None),
-        Err(error) => {
-            let Some(mended) = mend_conflicts(json, &error, erased::read::<T>) else { return Err(error) };
-            let Ok(value) = read_stored(&mended.0, &[], &mut seen) else { return Err(error) };
-            (value, Some(mended))
-        }
+    let error = match place.fill(json, &mut seen) {
+        Ok(value) => return Ok(seen.unread.then(|| keep::unknown_fields(json, value, read)).flatten()),
+        Err(error) => error,
     };
-    let kept = match mended {
-        None if !seen.unread => None,
-        None => keep::unknown_fields(json, &value, erased::read::<T>),
-        Some((json, names)) => Kept::with_lost(keep::unknown_fields(&json, &value, erased::read::<T>), names),
-    };
-    Ok(Loaded { value, kept })
+    let Some((json, names)) = mend_conflicts(json, &error, read) else { return Err(error) };
+    let Ok(value) = place.fill(&json, &mut seen) else { return Err(error) };
+    Ok(Kept::with_lost(keep::unknown_fields(&json, value, read), names))
 }
 
 /// Mends a value whose only fault is a field under two of its names. Also returns the names that were set aside.

@@ -131,7 +131,7 @@ pub fn unpack_for<T>(
 ) -> Result<T, Error> {
     let mut value = None;
     unpack_erased(arguments, parameters, &mut |from| match seed.clone().deserialize(from) {
-        Ok(_) if from.guess.is_probe() => Ok(()),
+        Ok(_) if from.is_probe() => Ok(()),
         Ok(read) => {
             value = Some(read);
             Ok(())
@@ -143,7 +143,7 @@ pub fn unpack_for<T>(
 }
 
 /// The part of [`unpack_for`] that is the same for all types. `attempt` reads, and keeps the value unless it is a probe.
-fn unpack_erased(
+pub(crate) fn unpack_erased(
     arguments: &[u8],
     parameters: Option<Parameters<'_>>,
     attempt: &mut dyn FnMut(Arguments<'_>) -> Result<(), Error>,
@@ -179,12 +179,20 @@ pub fn null<'de, T: Deserialize<'de>>() -> Option<T> {
     Some(value)
 }
 
+/// Deserializes the arguments of one attempt.
 #[derive(Clone, std::marker::Copy)]
-struct Arguments<'de> {
+pub(crate) struct Arguments<'de> {
     members: &'de [(String, &'de str)],
     guess: Guess<'de>,
     compact: bool,
     seen: &'de Cell<Seen>,
+}
+
+impl Arguments<'_> {
+    /// Whether the attempt only asks what the type accepts. Its value must not be kept.
+    pub(crate) fn is_probe(&self) -> bool {
+        self.guess.is_probe()
+    }
 }
 
 impl<'de> Deserializer<'de> for Arguments<'de> {
@@ -229,7 +237,6 @@ impl<'de> MapAccess<'de> for Fields<'de> {
 }
 
 impl<'de> Fields<'de> {
-    #[inline]
     fn argument(&self) -> Argument<'de> {
         let given = self.of.members.iter().find(|(name, _)| name == self.next).map(|(_, json)| *json);
         Argument { given: given.filter(|json| *json != "null"), of: self.of }

@@ -47,8 +47,7 @@ pub(crate) enum Asked {
 }
 
 /// How a read has ended.
-#[derive(Debug, thiserror::Error)]
-#[error("a probe has ended")]
+#[derive(Debug)]
 pub(crate) enum Stop {
     Asked(Asked),
     Accepted,
@@ -59,64 +58,73 @@ pub(crate) enum Stop {
     Refused,
 }
 
-impl de::Error for Stop {
+/// A [`Stop`] as the error of a read. Visitors pass it on at every field, so it is one word.
+#[derive(Debug, thiserror::Error)]
+#[error("a probe has ended")]
+pub(crate) struct Ended(Box<Stop>);
+
+impl Ended {
+    #[inline(never)]
+    fn by(stop: Stop) -> Self {
+        Self(Box::new(stop))
+    }
+
+    pub(crate) fn into_stop(self) -> Stop {
+        *self.0
+    }
+}
+
+impl de::Error for Ended {
     fn custom<T: fmt::Display>(_: T) -> Self {
-        Self::Refused
+        Self::by(Stop::Refused)
     }
     fn missing_field(field: &'static str) -> Self {
-        Self::Missing(field)
+        Self::by(Stop::Missing(field))
     }
     fn duplicate_field(field: &'static str) -> Self {
-        Self::Twice(field)
+        Self::by(Stop::Twice(field))
     }
     fn unknown_field(_: &str, _: Names) -> Self {
-        Self::UnknownField
+        Self::by(Stop::UnknownField)
     }
     fn unknown_variant(_: &str, known: Names) -> Self {
-        Self::UnknownVariant(known)
+        Self::by(Stop::UnknownVariant(known))
     }
 }
 
 impl Input {
     /// The error for a type that cannot have what it has asked for.
-    fn stop(&self, asked: Asked) -> Stop {
-        if matches!(self, Self::Hole) { Stop::Asked(asked) } else { Stop::Refused }
+    fn stop(&self, asked: Asked) -> Ended {
+        Ended::by(if matches!(self, Self::Hole) { Stop::Asked(asked) } else { Stop::Refused })
     }
 
-    /// The value itself, and what follows its read.
-    fn unwrapped(&self) -> (&Self, Result<(), Stop>) {
-        match self {
-            Self::Last(value) => (value, Err(Stop::Accepted)),
-            value => (value, Ok(())),
+    fn stop_at_struct(&self, name: &'static str, fields: Names, visitor: &dyn Expected) -> Ended {
+        self.stop(Asked::Struct { name, fields, expects: visitor.to_string() })
+    }
+
+    fn stop_at_anything(&self, visitor: &dyn Expected) -> Ended {
+        self.stop(Asked::Anything { expects: visitor.to_string() })
+    }
+
+    #[inline(never)]
+    fn feed<'de, S: DeserializeSeed<'de>>(&self, seed: S) -> Result<S::Value, Ended> {
+        let (input, is_last) = if let Self::Last(value) = self { (&**value, true) } else { (self, false) };
+        match seed.deserialize(input) {
+            Ok(_) if is_last => Err(Ended::by(Stop::Accepted)),
+            read => read,
         }
     }
 
-    fn feed<'de, S: DeserializeSeed<'de>>(&self, seed: S) -> Result<S::Value, Stop> {
-        let (input, then) = self.unwrapped();
-        match (seed.deserialize(input), then) {
-            (Ok(_), Err(stop)) => Err(stop),
-            (read, _) => read,
-        }
-    }
-
-    fn list<'de, V: Visitor<'de>>(&self, asked: Asked, visitor: V) -> Result<V::Value, Stop> {
-        let Self::List(items) = self else { return Err(self.stop(asked)) };
+    /// Reads a list of `len` items, or of any length.
+    fn list<'de, V: Visitor<'de>>(&self, len: Option<usize>, visitor: V) -> Result<V::Value, Ended> {
+        let Self::List(items) = self else { return Err(self.stop(len.map_or(Asked::List, Asked::Tuple))) };
         visitor.visit_seq(Items(items.iter()))
     }
-
-    fn map<'de, V: Visitor<'de>>(&self, asked: Asked, visitor: V) -> Result<V::Value, Stop> {
-        let Self::Map(items) = self else { return Err(self.stop(asked)) };
-        visitor.visit_map(Items(items.iter()))
-    }
-}
-
-fn expects(visitor: &dyn Expected) -> String {
-    visitor.to_string()
 }
 
 macro_rules! scalars {
     ($($($method:ident $shape:ident)*: $input:pat => $visit:ident $arguments:tt;)*) => {$($(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
             let $input = self else { return Err(self.stop(Asked::Scalar(Shape::$shape))) };
             visitor.$visit $arguments
         }
@@ -124,7 +132,7 @@ macro_rules! scalars {
 }
 
 impl<'de> Deserializer<'de> for &Input {
-    type Error = Stop;
+    type Error = Ended;
 
     scalars! {
         deserialize_u8 U8 deserialize_u16 U16 deserialize_u32 U32 deserialize_u64 U64 deserialize_u128 U128
@@ -137,24 +145,25 @@ impl<'de> Deserializer<'de> for &Input {
         deserialize_bytes Bytes deserialize_byte_buf Bytes: Input::Text(text) => visit_bytes(text.as_bytes());
     }
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
         match self {
             Input::One => visitor.visit_u64(1),
             Input::Text(text) => visitor.visit_str(text),
-            _ => self.map(Asked::Anything { expects: expects(&visitor) }, visitor),
+            Input::Map(items) => visitor.visit_map(Items(items.iter())),
+            _ => Err(self.stop_at_anything(&visitor)),
         }
     }
 
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
         visitor.visit_unit()
     }
 
-    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
         let Input::Text(name) = self else { return Err(self.stop(Asked::Identifier)) };
         visitor.visit_str(name)
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
         match self {
             Input::None => visitor.visit_none(),
             Input::Some(value) => visitor.visit_some(&**value),
@@ -162,20 +171,20 @@ impl<'de> Deserializer<'de> for &Input {
         }
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Ended> {
         self.deserialize_unit(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Stop> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Ended> {
         visitor.visit_newtype_struct(self)
     }
 
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        self.list(Asked::List, visitor)
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
+        self.list(None, visitor)
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Stop> {
-        self.list(Asked::Tuple(len), visitor)
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Ended> {
+        self.list(Some(len), visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -183,12 +192,13 @@ impl<'de> Deserializer<'de> for &Input {
         _: &str,
         len: usize,
         visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.list(Asked::Tuple(len), visitor)
+    ) -> Result<V::Value, Ended> {
+        self.list(Some(len), visitor)
     }
 
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        self.map(Asked::Map, visitor)
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Ended> {
+        let Input::Map(items) = self else { return Err(self.stop(Asked::Map)) };
+        visitor.visit_map(Items(items.iter()))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -196,8 +206,11 @@ impl<'de> Deserializer<'de> for &Input {
         _: &str,
         fields: Names,
         visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.map(Asked::Struct { name: type_name::<V::Value>(), fields, expects: expects(&visitor) }, visitor)
+    ) -> Result<V::Value, Ended> {
+        let Input::Map(items) = self else {
+            return Err(self.stop_at_struct(type_name::<V::Value>(), fields, &visitor));
+        };
+        visitor.visit_map(Items(items.iter()))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -205,7 +218,7 @@ impl<'de> Deserializer<'de> for &Input {
         _: &str,
         variants: Names,
         visitor: V,
-    ) -> Result<V::Value, Stop> {
+    ) -> Result<V::Value, Ended> {
         match self {
             Input::Variant(parts) => visitor.visit_enum(Variant(&parts[0], &parts[1])),
             Input::Text(_) => visitor.visit_enum(Variant(self, &Input::Unit)),
@@ -217,9 +230,9 @@ impl<'de> Deserializer<'de> for &Input {
 struct Items<'a>(slice::Iter<'a, Input>);
 
 impl<'de> SeqAccess<'de> for Items<'_> {
-    type Error = Stop;
+    type Error = Ended;
 
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Stop> {
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Ended> {
         let Some(item) = self.0.next() else { return Ok(None) };
         match item.feed(seed) {
             Ok(item) => Ok(Some(item)),
@@ -229,13 +242,13 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 }
 
 impl<'de> MapAccess<'de> for Items<'_> {
-    type Error = Stop;
+    type Error = Ended;
 
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Stop> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Ended> {
         self.next_element_seed(seed)
     }
 
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Ended> {
         self.0.next().unwrap_or(&Input::Unit).feed(seed)
     }
 }
@@ -244,10 +257,10 @@ impl<'de> MapAccess<'de> for Items<'_> {
 struct Variant<'a>(&'a Input, &'a Input);
 
 impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
-    type Error = Stop;
+    type Error = Ended;
     type Variant = &'a Input;
 
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, &'a Input), Stop> {
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, &'a Input), Ended> {
         match seed.deserialize(self.0) {
             Ok(name) => Ok((name, self.1)),
             Err(stop) => Err(stop),
@@ -256,21 +269,22 @@ impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
 }
 
 impl<'de> VariantAccess<'de> for &Input {
-    type Error = Stop;
+    type Error = Ended;
 
-    fn unit_variant(self) -> Result<(), Stop> {
+    fn unit_variant(self) -> Result<(), Ended> {
         de::Deserialize::deserialize(self)
     }
 
-    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Stop> {
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Ended> {
         seed.deserialize(self)
     }
 
-    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Stop> {
-        self.list(Asked::Tuple(len), visitor)
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Ended> {
+        self.list(Some(len), visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Stop> {
-        self.map(Asked::StructVariant(fields), visitor)
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Ended> {
+        let Input::Map(items) = self else { return Err(self.stop(Asked::StructVariant(fields))) };
+        visitor.visit_map(Items(items.iter()))
     }
 }

@@ -50,7 +50,7 @@ impl Tracer {
 fn read<T: DeserializeOwned>(input: &Input) -> Stop {
     match T::deserialize(input) {
         Ok(_) => Stop::Accepted,
-        Err(stop) => stop,
+        Err(ended) => ended.into_stop(),
     }
 }
 

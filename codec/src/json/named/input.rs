@@ -6,6 +6,8 @@ use serde::de::{Error as _, Expected, Unexpected, Visitor};
 use crate::json::Error;
 
 pub(super) const NIL: u8 = 0xc0;
+/// A marker that the specification leaves unused. It stands for `Some` where values are compared, and is never sent.
+pub(super) const SOME: u8 = 0xc1;
 pub(super) const EMPTY_LIST: u8 = 0x90;
 /// A map of one member.
 pub(super) const ONE_MEMBER: u8 = 0x81;
@@ -98,6 +100,7 @@ pub(super) fn visit_narrow<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) ->
 }
 
 /// Offers a scalar, and a number in 64 bits.
+#[inline(never)]
 pub(super) fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'de>, visitor: V) -> Result<V::Value, Error> {
     match head.widened() {
         Head::Nil => visitor.visit_unit(),

@@ -17,6 +17,7 @@
 //! A type is compiled once for each serializer and deserializer that it meets. So `writer` and `reader` each do all of
 //! their work in one pass, and the rare paths use them too. `input` is the tokenizer.
 
+pub(crate) mod ambiguous;
 mod buffered;
 mod depth;
 mod input;
@@ -26,11 +27,14 @@ mod writer;
 
 use serde::{Serialize, de::DeserializeSeed};
 
-use self::{reader::Reader, writer::Writer};
-use crate::json::{Error, digest::digest, stack};
+pub(crate) use self::{reader::Reader, writer::Writer};
+use crate::json::{Error, stack};
 
 /// The deepest nesting of lists, maps and variants: rmp-serde's 1,024 lists or maps, each in a variant.
 pub const LEVELS: usize = 2048;
+
+/// A value of any type, to be written.
+pub(crate) type Value<'a> = &'a dyn stack::Part<Writer>;
 
 /// A value as MessagePack.
 pub struct Written {
@@ -44,10 +48,14 @@ pub struct Written {
 ///
 /// # Errors
 /// More than [`LEVELS`] levels, or what the type's own `Serialize` says.
+#[inline]
 pub fn write<T: Serialize + ?Sized>(value: &T) -> Result<Written, Error> {
-    let mut writer = Writer::new();
-    let result = value.serialize(&mut writer);
-    writer.finish(result)
+    write_any(&value)
+}
+
+#[inline(never)]
+fn write_any(value: Value<'_>) -> Result<Written, Error> {
+    Writer::new().write(value)
 }
 
 /// Reads a value. Call it inside [`reading`].
@@ -75,16 +83,7 @@ pub fn reading<T>(bytes: &[u8], read: impl FnOnce() -> T) -> Result<T, Error> {
 /// # Errors
 /// It was not. The message says what to use instead.
 pub fn unchanged<T: Serialize>(written: &T, read: Option<&T>) -> Result<(), Error> {
-    let read = match read {
-        Some(read) => Some(digest(read)?),
-        None => None,
-    };
-    match read == Some(digest(written)?) {
-        true => Ok(()),
-        false => {
-            Err(Error::new("Some(None), Some(()) or Some(null) would arrive as None; use an enum there"))
-        }
-    }
+    ambiguous::check(&written, read.map(|read| ambiguous::digest(&read)))
 }
 
 fn too_deep() -> Error {

@@ -18,7 +18,7 @@ use crate::json::{Error, skips};
 const LEVELS: u16 = 1023;
 
 /// Reads one value.
-pub(super) struct Reader<'de> {
+pub(crate) struct Reader<'de> {
     input: Input<'de>,
     /// What is read in place of `input`, which is empty then.
     parts: Option<Parts<'de>>,

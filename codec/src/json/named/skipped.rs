@@ -6,7 +6,7 @@
 use rmp_serde::decode::Error;
 use serde::{Serialize, de::DeserializeSeed};
 
-use super::{buffered, reader::Reader};
+use super::{Written, buffered, reader::Reader};
 use crate::json::skips::{HAS_BUFFERED, HAS_SKIPPED};
 pub use crate::json::skips::{during, has_buffered, note};
 
@@ -23,13 +23,19 @@ pub fn read<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S
 }
 
 /// Notes the fields that such types have skipped. `value` was read from `sent`, and `read` reads another message likewise.
-#[inline(never)]
 pub fn check_buffered<T: Serialize>(sent: &[u8], value: &T, read: &dyn Fn(&[u8]) -> Option<T>) {
+    check_written(sent, &|| super::write(value), &|other| super::write(&read(other)?).ok());
+}
+
+/// As [`check_buffered`]. `write` writes the value, and `rewrite` reads another message and writes that.
+#[cold]
+pub(crate) fn check_written(
+    sent: &[u8],
+    write: &dyn Fn() -> Result<Written, crate::json::Error>,
+    rewrite: &dyn Fn(&[u8]) -> Option<Written>,
+) {
     if !HAS_SKIPPED.get() {
-        buffered::check(sent, super::write(value), &|other| match &read(other) {
-            Some(value) => super::write(value).ok(),
-            None => None,
-        });
+        buffered::check(sent, write(), rewrite);
     }
     HAS_BUFFERED.set(false);
 }

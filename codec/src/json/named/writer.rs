@@ -7,8 +7,8 @@ use serde::ser::{
 };
 
 use super::{
-    LEVELS, Written,
-    input::{Head, Input, NIL, ONE_MEMBER},
+    LEVELS, Value, Written,
+    input::{Head, Input, NIL, ONE_MEMBER, SOME},
     too_deep,
 };
 use crate::json::{
@@ -18,9 +18,11 @@ use crate::json::{
 };
 
 /// Writes one value.
-pub(super) struct Writer {
+pub(crate) struct Writer {
     out: Vec<u8>,
     is_ambiguous: bool,
+    /// Whether an ambiguous `Some` gets the mark [`SOME`].
+    is_marking: bool,
     /// How many lists, maps and variants are open.
     level: usize,
 }
@@ -35,13 +37,27 @@ impl Writer {
     #[inline]
     pub fn new() -> Self {
         // Room for a few arguments, so that it need not grow.
-        Self { out: Vec::with_capacity(56), is_ambiguous: false, level: 0 }
+        Self { out: Vec::with_capacity(56), is_ambiguous: false, is_marking: false, level: 0 }
     }
 
-    /// The bytes, if the value's `Serialize` has returned `Ok`.
+    /// A writer for values that are only compared.
+    pub(super) fn marking(self) -> Self {
+        Self { is_marking: true, ..self }
+    }
+
     #[inline]
-    pub fn finish(self, result: Result<(), Error>) -> Result<Written, Error> {
-        result.map(|()| Written { bytes: self.out, is_ambiguous: self.is_ambiguous })
+    pub fn write(mut self, value: Value<'_>) -> Result<Written, Error> {
+        value.write(&mut self).map(|()| Written { bytes: self.out, is_ambiguous: self.is_ambiguous })
+    }
+
+    /// Ends a `Some` whose value was written since `start`.
+    fn close_some(&mut self, start: usize) {
+        if let Some(&(NIL | SOME)) = self.out.get(start) {
+            self.is_ambiguous = true;
+            if self.is_marking {
+                self.out.insert(start, SOME);
+            }
+        }
     }
 
     #[inline]
@@ -76,8 +92,6 @@ impl Writer {
         }
     }
 
-    /// Inlined with `serialize_field`, so that the name of a field is copied as a constant.
-    #[cfg_attr(not(debug_assertions), inline(always))]
     fn text(&mut self, text: &str) {
         match text.len() {
             short @ ..32 => self.out.push(0xa0 | short as u8),
@@ -96,7 +110,6 @@ impl Writer {
         Inside { writer: self, outer_level, is_at_limit, uncounted: None, count: 0 }
     }
 
-    #[inline]
     fn open(&mut self, kind: Kind, count: Option<usize>) -> Inside<'_> {
         let uncounted = count.is_none().then_some((kind, self.out.len()));
         if let Some(count) = count {
@@ -117,10 +130,10 @@ impl Writer {
         self.enter(2)
     }
 
-    /// Puts the head before what was written since `start`.
-    fn insert_head(&mut self, start: usize, kind: Kind, count: usize) {
+    /// Puts the head before what was written since `start`. A map's keys count among the `values`.
+    fn insert_head(&mut self, start: usize, kind: Kind, values: usize) {
         let end = self.out.len();
-        self.head(kind, count);
+        self.head(kind, if matches!(kind, Kind::Map) { values / 2 } else { values });
         let head_bytes = self.out.len() - end;
         self.out[start..].rotate_right(head_bytes);
     }
@@ -178,7 +191,6 @@ impl<'a> Serializer for &'a mut Writer {
         serialize_i16(i16) => serialize_i64;
         serialize_i32(i32) => serialize_i64;
     }
-    #[inline]
     fn serialize_u64(self, n: u64) -> Result<(), Error> {
         match n {
             ..0x80 => self.out.push(n as u8),
@@ -243,7 +255,7 @@ impl<'a> Serializer for &'a mut Writer {
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
         let start = self.out.len();
         let result = value.serialize(&mut *self);
-        self.is_ambiguous |= self.out.get(start) == Some(&NIL);
+        self.close_some(start);
         result
     }
     fn serialize_unit_struct(self, _: &str) -> Result<(), Error> {
@@ -307,7 +319,7 @@ impl<'a> Serializer for &'a mut Writer {
 }
 
 /// A list, map or variant that is being written.
-pub(super) struct Inside<'a> {
+pub(crate) struct Inside<'a> {
     writer: &'a mut Writer,
     outer_level: usize,
     /// Its values lie too deep, or need a new stack.
@@ -328,10 +340,8 @@ impl Inside<'_> {
     #[inline]
     fn close(self) -> Result<(), Error> {
         self.writer.level = self.outer_level;
-        match self.uncounted {
-            None => {}
-            Some((Kind::List, start)) => self.writer.insert_head(start, Kind::List, self.count),
-            Some((Kind::Map, start)) => self.writer.insert_head(start, Kind::Map, self.count / 2),
+        if let Some((kind, start)) = self.uncounted {
+            self.writer.insert_head(start, kind, self.count);
         }
         Ok(())
     }
@@ -347,7 +357,7 @@ macro_rules! parts {
         impl $of for Inside<'_> {
             type Ok = ();
             type Error = Error;
-            $(#[cfg_attr(not(debug_assertions), inline(always))]
+            $(#[inline]
             fn $function<T: Serialize + ?Sized>(&mut self, $($name: &str,)? value: &T) -> Result<(), Error> {
                 $(self.writer.text($name);)?
                 self.add(value)

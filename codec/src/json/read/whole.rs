@@ -36,6 +36,7 @@ pub(crate) fn read_guessing<'a>(
 }
 
 /// Deserializes stored JSON. Fails if the type reads a value at one of the offsets in `poisoned`.
+#[inline(never)]
 pub(crate) fn read_stored<T: for<'de> Deserialize<'de>>(
     text: &str,
     poisoned: &[usize],
