@@ -52,6 +52,13 @@ impl<M: Method> Reply<M> {
     pub fn send(self, result: Result<M::Res, CallError<M::Error>>) {
         self.any.send_or_fail(M::TABLE, result);
     }
+
+    /// Answers with an error of the platform. Unlike `send`, it compiles nothing for the method's result.
+    #[doc(hidden)]
+    #[inline]
+    pub fn fail(self, error: PlatformError) {
+        self.any.fail(error);
+    }
 }
 
 /// A [`Reply`] without its method.
@@ -100,9 +107,7 @@ impl AnyReply {
         }
     }
 
-    /// As `send`, for a result that may be an error of the platform. Every method's refusal comes here, so it is kept out
-    /// of line, where methods with the same result share it.
-    #[inline(never)]
+    /// As `send`, for a result that may be an error of the platform.
     fn send_or_fail<T: Send + 'static, E: Send + 'static>(
         self,
         method: &MethodTable<T, E>,

@@ -121,7 +121,7 @@ fn hosted(i: &Whole<'_>) -> TokenStream {
     });
     let rejects = i.methods.iter().map(|m| {
         let variant = &m.marker;
-        quote!(#msg::#variant(_, reply) => reply.send(::core::result::Result::Err(#root::rt::CallError::Platform(error))))
+        quote!(#msg::#variant(_, reply) => reply.fail(error))
     });
     let encodes = i.methods.iter().map(|m| {
         let (ty, variant, slot) = (method_type(i, m), &m.marker, slot(i, m));

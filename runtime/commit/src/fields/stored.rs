@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_codec::json::{Error, Kept, Loaded, versioned};
+use millet_codec::json::{Error, Kept, Loaded, Saved, versioned};
 use millet_core::store::TableHeader;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -43,6 +43,8 @@ pub trait RowValue: Serialize + DeserializeOwned + Send + Sync + 'static {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> RowValue for T {}
 
+type Load<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Option<Kept>, Error>;
+
 impl Slot {
     /// Refuses a table's header as the value of a plain state, whose next save would cut the rows off.
     pub fn check_plain(&self, json: &[u8]) -> Result<(), String> {
@@ -61,33 +63,56 @@ impl Slot {
         value: &T,
         kept: Option<&Kept>,
     ) -> Result<(Bytes, Option<Kept>), String> {
-        let saved = millet_codec::json::save(value, kept).map_err(|e| {
+        self.stored_form(millet_codec::json::save(value, kept), Type::of::<T>)
+    }
+
+    fn stored_form(
+        &self,
+        saved: Result<Saved<'_>, Error>,
+        own: fn() -> Type,
+    ) -> Result<(Bytes, Option<Kept>), String> {
+        let saved = saved.map_err(|e| {
             format!(
                 "state {:?} is not saved, because it could not be loaded again: {}; what this turn changed is lost",
                 self.name, self.quote(e)
             )
         })?;
         let is_bare = self.builds.versions.get().is_none() && !saved.json.starts_with('[');
-        let stored = if is_bare { saved.json.into() } else { self.with_version(saved.json, Type::of::<T>)? };
+        let stored = if is_bare { saved.json.into() } else { self.with_version(saved.json, own)? };
         self.note_dropped(&saved.dropped);
         Ok((stored, saved.kept))
     }
 
     /// Parses a stored value, and upgrades it.
     pub fn decode<T: RowValue>(&self, stored: &[u8]) -> Result<Loaded<T>, String> {
-        let loaded = if self.builds.versions.get().is_none() && versioned::split(stored).0 == 1 {
-            millet_codec::json::load(stored)
-        } else {
-            self.check_versions(Type::of::<T>())?;
-            let (json, lost) = self.upgraded(stored)?;
-            millet_codec::json::load(&json)
-                .map(|Loaded { value, kept }| Loaded { value, kept: Kept::with_lost(kept, lost) })
+        let mut value = None;
+        let mut load = |json: &[u8]| match millet_codec::json::load(json) {
+            Ok(loaded) => {
+                value = Some(loaded.value);
+                Ok(loaded.kept)
+            }
+            Err(error) => Err(error),
         };
-        if let Ok(Loaded { kept: Some(kept), .. }) = &loaded {
+        match (self.decode_with(stored, Type::of::<T>, &mut load), value) {
+            (Ok(kept), Some(value)) => Ok(Loaded { value, kept }),
+            (Ok(_), None) => unreachable!("a load that succeeds has a value"),
+            (Err(why), _) => Err(why),
+        }
+    }
+
+    /// The part of `decode` that is the same for all types. `load` keeps the value, and returns its unknown fields.
+    fn decode_with(&self, stored: &[u8], own: fn() -> Type, load: Load<'_>) -> Result<Option<Kept>, String> {
+        let kept = if self.builds.versions.get().is_none() && versioned::split(stored).0 == 1 {
+            load(stored)
+        } else {
+            self.check_versions(own())?;
+            let (json, lost) = self.upgraded(stored)?;
+            load(&json).map(|kept| Kept::with_lost(kept, lost))
+        };
+        if let Ok(Some(kept)) = &kept {
             self.note_kept(kept);
         }
-        loaded
-            .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e)))
+        kept.map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e)))
     }
 
     /// Declares how a value of the version before becomes one of `version`.
