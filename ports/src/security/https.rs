@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::{Method, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
-use millet_core::{address::is_loopback, limits};
+use millet_core::{BoxFuture, address::is_loopback, limits};
 use millet_world::World;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::{ClientConfig, pki_types::ServerName};
@@ -87,10 +87,16 @@ impl Https {
     /// The URL fails [`check_url`], the connection fails, the time is over, or the body exceeds 1 MiB.
     pub async fn send(&self, request: Request) -> Result<Response, HttpsError> {
         let (url, limit) = (parse(&request.url)?, request.timeout);
-        let answer = tokio::time::timeout(limit, Box::pin(self.connect_and_send(&url, request))).await;
+        let answer = tokio::time::timeout(limit, self.sending(&url, request)).await;
         answer
             .unwrap_or_else(|_| Err(format!("has not answered in {limit:?}")))
             .map_err(|why| HttpsError { host: url.host().unwrap_or_default().to_owned(), why })
+    }
+
+    /// An `async fn` is compiled again in each crate that awaits it, and this one has a whole HTTP client in it.
+    #[inline(never)]
+    fn sending<'a>(&'a self, url: &'a Uri, request: Request) -> BoxFuture<'a, Result<Response, String>> {
+        Box::pin(self.connect_and_send(url, request))
     }
 
     async fn connect_and_send(&self, url: &Uri, request: Request) -> Result<Response, String> {

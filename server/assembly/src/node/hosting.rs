@@ -80,12 +80,24 @@ pub(super) struct Hosting {
 
 impl Hosting {
     pub(super) fn offer<S: Service>(&mut self) {
-        if self.offered.iter().all(|(service, _)| service.name != S::NAME) {
-            self.offered.push((ServiceInfo::of::<S>(), S::CLIENT));
-            self.marks.insert(S::NAME, S::MARKS);
-            self.aliases.insert(S::NAME, S::ALIASES);
-            self.streams.insert(S::NAME, S::STREAMS);
-            self.views.extend(S::VIEWS.iter().map(|view| (ServiceInfo::of::<S>(), *view)));
+        self.offer_any(ServiceInfo::of::<S>(), S::CLIENT, S::MARKS, S::ALIASES, S::STREAMS, S::VIEWS);
+    }
+
+    fn offer_any(
+        &mut self,
+        service: ServiceInfo,
+        client: &'static [(&'static str, ClientMark)],
+        marks: &'static [(MethodId, Marks)],
+        aliases: Aliases,
+        streams: &'static [&'static str],
+        views: &[(&'static str, Audience)],
+    ) {
+        if self.offered.iter().all(|(offered, _)| offered.name != service.name) {
+            self.marks.insert(service.name, marks);
+            self.aliases.insert(service.name, aliases);
+            self.streams.insert(service.name, streams);
+            self.views.extend(views.iter().map(|view| (service, *view)));
+            self.offered.push((service, client));
         }
     }
 

@@ -36,15 +36,15 @@ pub trait DataCtx {
 
 impl<G: Grain> DataCtx for Ctx<G> {
     fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(erase(hold(self, "a call of `ctx.erase()`")))
+        erasing(hold(self, "a call of `ctx.erase()`"))
     }
 
     fn expire_after(&self, time: Duration) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(set(hold(self, "a change of its expiry"), Some(time)))
+        setting(hold(self, "a change of its expiry"), Some(time))
     }
 
     fn cancel_expiry(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(set(hold(self, "a change of its expiry"), None))
+        setting(hold(self, "a change of its expiry"), None)
     }
 
     fn stored<S: Service>(&self) -> StoredGrains<S> {
@@ -55,6 +55,20 @@ impl<G: Grain> DataCtx for Ctx<G> {
 /// Refuses in a transaction, which could not take `what` back (T8).
 fn hold<G: Grain>(ctx: &Ctx<G>, what: &str) -> Result<HeldGrain, ErrorKind> {
     ctx.note_lasting(what).map(|()| HeldGrain::new(HostedGrain::of(ctx)))
+}
+
+// An `async fn` is compiled again in each crate that awaits it or boxes it, so these two are boxed here.
+#[inline(never)]
+fn erasing(held: Result<HeldGrain, ErrorKind>) -> BoxFuture<'static, Result<(), PlatformError>> {
+    Box::pin(erase(held))
+}
+
+#[inline(never)]
+fn setting(
+    held: Result<HeldGrain, ErrorKind>,
+    after: Option<Duration>,
+) -> BoxFuture<'static, Result<(), PlatformError>> {
+    Box::pin(set(held, after))
 }
 
 async fn erase(held: Result<HeldGrain, ErrorKind>) -> Result<(), PlatformError> {

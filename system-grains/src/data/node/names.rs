@@ -7,7 +7,7 @@ use std::{
 };
 
 use millet_codec::json::versioned;
-use millet_core::{GrainId, store::StoreError};
+use millet_core::{BoxFuture, GrainId, store::StoreError};
 use millet_runtime::{
     Detached,
     commit::fields::{slots::Slot, stored::panic_as_error},
@@ -30,7 +30,19 @@ pub(super) struct Named {
 
 impl Named {
     /// Looks `name` up for `grain`. A name that is stored needs no declaration; `is_stored` says that this one is.
-    pub(super) async fn find(
+    ///
+    /// It is boxed so that it is compiled once, and not in each crate that reads stored data.
+    #[inline(never)]
+    pub(super) fn find<'a>(
+        node: &'a Detached,
+        place: (&'a Store, &'a GrainId),
+        name: &'a str,
+        is_stored: bool,
+    ) -> BoxFuture<'a, Result<Self, DataError>> {
+        Box::pin(Self::look_up(node, place, name, is_stored))
+    }
+
+    async fn look_up(
         node: &Detached,
         (store, grain): (&Store, &GrainId),
         name: &str,
