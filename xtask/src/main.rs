@@ -8,6 +8,7 @@ mod book;
 mod cargo;
 mod chart;
 mod check;
+mod commits;
 mod control_plane;
 mod features;
 mod first_hour;
@@ -40,6 +41,7 @@ const USAGE: [&str; 17] = [
        cargo xtask features
        cargo xtask packages [--save | --build]
        cargo xtask book
+       cargo xtask commits
        cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank | --all] [--dist] [--json] [--keep]
        cargo xtask torture --live [--seconds N] [--receipts N] [--seed S] [--dist] [--json] [--keep]
@@ -74,6 +76,7 @@ fn main() -> ExitCode {
         ["check", options @ ..] => check::run(&root(), options),
         ["bless", options @ ..] => bless::run(&root(), options),
         ["book"] => book::run(&root()),
+        ["commits"] => commits::run(&root()),
         ["features"] => features::run(&root()),
         ["packages"] => packages::check(&root()).map(|()| true),
         ["packages", "--save"] => packages::save(&root()).map(|()| true),

@@ -83,6 +83,7 @@ const LINTS: &[Step] = &[
     FMT,
     TIDY,
     step("book", "cargo xtask book"),
+    step("commits", "cargo xtask commits"),
     step("features", "cargo xtask features"),
     CLIPPY,
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
