@@ -1,4 +1,4 @@
-//! `cargo xtask book`: builds the manual with mdBook, and checks every link and anchor of the result.
+//! `cargo xtask book`: builds the manual with mdBook, and has lychee check every link and anchor of the result.
 //!
 //! Pages link to files outside `docs`, so the book is built from a copy that has those too: other pages as chapters,
 //! source files and folders as plain text. Links to other sites are not checked.
@@ -6,6 +6,7 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
+use millet_process::succeeds;
 
 use crate::{
     cargo,
@@ -13,8 +14,6 @@ use crate::{
 };
 
 const CONTENTS: &str = "docs/SUMMARY.md";
-/// Where `.ci/install` puts mdBook.
-const INSTALLED: &str = "target/mdbook/bin/mdbook";
 
 /// Builds the book, and prints its broken links; true if it has none.
 pub fn run(root: &Path) -> Result<bool> {
@@ -28,17 +27,26 @@ pub fn run(root: &Path) -> Result<bool> {
     }
     fs::copy(root.join("docs/book.toml"), dir.join("book.toml")).context("docs/book.toml")?;
 
-    let mdbook = if root.join(INSTALLED).exists() { root.join(INSTALLED) } else { "mdbook".into() };
-    let status = Command::new(mdbook).arg("build").arg(&dir).status();
-    ensure!(status.context("cannot run mdbook; .ci/install installs it")?.success(), "mdbook has failed");
+    let built = succeeds(tool(root, "mdbook").arg("build").arg(&dir));
+    ensure!(built.context("cannot run mdbook; .ci/install installs it")?, "mdbook has failed");
 
     let html = dir.join("html");
-    let broken = broken_links(&read_tree(&html, &html)?);
-    for link in &broken {
-        eprintln!("book: {link}");
-    }
-    println!("book: {}, {} broken links", html.join("index.html").display(), broken.len());
-    Ok(broken.is_empty())
+    println!("book: {}", html.join("index.html").display());
+    succeeds(&mut lychee(root, &html))
+        .context("cannot run lychee to check the links; .ci/install installs it")
+}
+
+/// The program that `.ci/install` has installed, or else the one on the `PATH`.
+fn tool(root: &Path, name: &str) -> Command {
+    let installed = root.join(format!("target/{name}/bin/{name}"));
+    Command::new(if installed.exists() { installed } else { name.into() })
+}
+
+/// The command that fails if a built page links to a missing file or anchor.
+fn lychee(root: &Path, html: &Path) -> Command {
+    let mut lychee = tool(root, "lychee");
+    lychee.arg("--config").arg(root.join("docs/lychee.toml")).arg(html);
+    lychee
 }
 
 fn write(path: &Path, bytes: &[u8]) -> Result<()> {
@@ -63,8 +71,8 @@ fn sources(tree: &Tree) -> Result<Tree> {
     while let Some(page) = waiting.pop() {
         let Some(text) = tree.get(&page).filter(|_| !found.contains_key(&page)) else { continue };
         let mut copy = text.clone();
-        for link in between(text, "](", ')') {
-            let Some((path, _)) = resolve(&page, link).filter(|(path, _)| !is_picture(path)) else {
+        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+            let Some(path) = resolve(&page, link).filter(|path| !is_picture(path)) else {
                 continue;
             };
             if path.ends_with(".md") {
@@ -93,30 +101,9 @@ fn plain_text(tree: &Tree, path: &str) -> Option<String> {
     (!texts.is_empty()).then(|| texts.join("\n"))
 }
 
-/// The links and pictures of the built pages whose file or anchor is missing.
-fn broken_links(built: &Tree) -> Vec<String> {
-    let mut broken = Vec::new();
-    for (page, html) in built.iter().filter(|(path, _)| path.ends_with(".html")) {
-        for tag in between(html, "<", '>') {
-            for link in between(tag, " href=\"", '"').chain(between(tag, " src=\"", '"')) {
-                let Some((path, anchor)) = resolve(page, link) else { continue };
-                let id = format!(" id=\"{anchor}\"");
-                if !built.get(&path).is_some_and(|text| anchor.is_empty() || text.contains(&id)) {
-                    broken.push(format!("{page} links to {link}, which is not in the book"));
-                }
-            }
-        }
-    }
-    broken
-}
-
-fn between<'a>(text: &'a str, start: &'a str, end: char) -> impl Iterator<Item = &'a str> {
-    text.split(start).skip(1).filter_map(move |rest| rest.split(end).next())
-}
-
-/// The path from the root and the anchor that a link of `page` names; `None` for another site.
-fn resolve<'a>(page: &str, link: &'a str) -> Option<(String, &'a str)> {
-    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+/// The path from the root that a link of `page` names; `None` for another site.
+fn resolve(page: &str, link: &str) -> Option<String> {
+    let file = link.split_once('#').map_or(link, |(file, _)| file);
     if file.contains(':') {
         return None;
     }
@@ -131,11 +118,13 @@ fn resolve<'a>(page: &str, link: &'a str) -> Option<(String, &'a str)> {
             parts.push(part);
         }
     }
-    Some((parts.join("/"), anchor))
+    Some(parts.join("/"))
 }
 
 #[cfg(test)]
 mod tests {
+    use millet_process::said;
+
     use super::*;
 
     fn tree(files: &[(&str, &str)]) -> Tree {
@@ -144,12 +133,27 @@ mod tests {
 
     #[test]
     fn a_missing_file_or_anchor_is_a_broken_link() {
-        let broken = |link: &str| {
-            let page = format!("<a id=\"own\" href=\"{link}\">");
-            broken_links(&tree(&[("docs/a.html", page.as_str()), ("b.html", "<h1 id=\"top\">")])).len()
+        let root = crate::root();
+        if said(tool(&root, "lychee").arg("--version")).is_err() {
+            return assert!(crate::apart::skipped("the test of the book's links", "lychee"));
+        }
+        let dir = std::env::temp_dir().join(format!("millet-book-{}", std::process::id()));
+        let html = dir.join("book/html");
+        write(&html.join("b.html"), b"<h1 id=\"other\">").unwrap();
+        write(&html.join("../outside.html"), b"").unwrap();
+        write(&dir.join(".ignore"), b"*.html").unwrap();
+        let passes = |tag: &str| {
+            write(&html.join("docs/a.html"), format!("<h1 id=\"own\">{tag}").as_bytes()).unwrap();
+            said(&mut lychee(&root, &html)).is_ok()
         };
-        assert_eq!(["#own", "../b.html", "../b.html#top", "https://example.org"].map(broken), [0; 4]);
-        assert_eq!(["#top", "b.html", "../b.html#own", "../../b.html"].map(broken), [1; 4]);
+        let leads = |link| passes(&format!("<a href=\"{link}\">"));
+        assert_eq!(["#own", "../b.html", "../b.html#other", "https://example.org"].map(leads), [true; 4]);
+        assert_eq!(
+            ["#other", "b.html", "../b.html#own", "../docs", "../../outside.html"].map(leads),
+            [false; 5]
+        );
+        assert_eq!(["<img src=\"a.png\">", "<script src=\"a.js\"></script>"].map(passes), [false; 2]);
+        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
