@@ -6,7 +6,10 @@ use std::{fmt, time::Duration};
 
 use bytes::Bytes;
 
-use crate::{GrainId, GrainType, Grant, NodeId, SessionId};
+use crate::{
+    GrainId, GrainType, Grant, NodeId, SessionId,
+    causes::{Causes, Condition, released},
+};
 
 /// Whether the turn that a failed call asked for ran.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -274,13 +277,13 @@ pub fn beginning(text: &str, bytes: usize) -> &str {
 }
 
 /// A failed call, as the platform reports it: what, and which grain (the innermost that failed).
-#[derive(Clone, PartialEq, Eq)]
-pub struct PlatformError(Box<(ErrorKind, Option<GrainId>)>);
+#[derive(Clone, Eq)]
+pub struct PlatformError(Box<(ErrorKind, Option<GrainId>, Option<Causes>)>);
 
 impl PlatformError {
     /// An error that names no grain yet.
     pub fn new(kind: ErrorKind) -> Self {
-        Self(Box::new((kind, None)))
+        Self(Box::new((kind, None, None)))
     }
 
     /// Names the grain, unless a more inner one is already named.
@@ -307,7 +310,48 @@ impl PlatformError {
 
     /// Splits it into its kind and the grain that failed, if there is one.
     pub fn into_parts(self) -> (ErrorKind, Option<GrainId>) {
-        *self.0
+        (self.0.0, self.0.1)
+    }
+
+    /// Why it has failed, beyond its kind.
+    ///
+    /// An `Unknown` that states no causes is read as a released node's, because the runtime rebuilds one from its text
+    /// when a turn of stored work passes it on.
+    #[doc(hidden)]
+    pub fn causes(&self) -> Causes {
+        match (self.0.2, self.kind()) {
+            (Some(stated), _) => stated,
+            (None, kind @ ErrorKind::Unknown { .. }) => released::causes(kind),
+            (None, _) => Causes::default(),
+        }
+    }
+
+    /// Whether this condition has caused it.
+    #[doc(hidden)]
+    pub fn has_condition(&self, condition: Condition) -> bool {
+        self.causes().condition == Some(condition)
+    }
+
+    /// States all its causes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_causes(mut self, causes: Causes) -> Self {
+        self.0.2 = Some(causes);
+        self
+    }
+
+    /// States that this condition is its only cause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_condition(self, condition: Condition) -> Self {
+        self.with_causes(Causes::new(None, Some(condition)))
+    }
+}
+
+// Programs compare errors with ones that they have built from a kind, so the causes do not count.
+impl PartialEq for PlatformError {
+    fn eq(&self, other: &Self) -> bool {
+        self.kind() == other.kind() && self.grain() == other.grain()
     }
 }
 

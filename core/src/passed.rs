@@ -4,7 +4,7 @@ use std::{convert::Infallible, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CallError, ErrorKind, GrainId, PlatformError, Ran};
+use crate::{CallError, ErrorKind, GrainId, PlatformError, Ran, causes::Causes};
 
 /// The own error of a method that returns `Result<T, PlatformError>`: it has none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -87,7 +87,9 @@ pub fn as_heard(error: PlatformError, grain: &GrainId, has_acted: bool) -> Platf
         || (matches!(error.kind(), ErrorKind::Unavailable { .. }) && !is_of_another);
     if error.ran() == Ran::No && (has_acted || would_be_resent) {
         let why = format!("the turn ran until a call failed ({error})");
-        return PlatformError::new(ErrorKind::Unknown { why }).at(grain);
+        // The fault stays behind, because the outcome of this turn is open whatever has stopped its call.
+        let causes = Causes::new(None, error.causes().condition);
+        return PlatformError::new(ErrorKind::Unknown { why }).with_causes(causes).at(grain);
     }
     error.at(grain)
 }
@@ -95,7 +97,7 @@ pub fn as_heard(error: PlatformError, grain: &GrainId, has_acted: bool) -> Platf
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::GrainType;
+    use crate::{GrainType, causes::Condition};
 
     #[test]
     fn r13_a_passed_error_is_never_resent_and_says_not_run_only_of_a_turn_without_effects() {
@@ -107,5 +109,13 @@ mod tests {
         }
         let nameless = PlatformError::new(ErrorKind::Unavailable { what: "no session".into() });
         assert_eq!(as_heard(nameless, &outer, false).ran(), Ran::Unknown);
+    }
+
+    #[test]
+    fn a_passed_error_keeps_its_condition() {
+        let grain = GrainId::new(GrainType::new("t.G").expect("a name"), 1);
+        let full = PlatformError::new(ErrorKind::Unavailable { what: "reworded".into() });
+        let heard = as_heard(full.with_condition(Condition::OutboxFull), &grain, true);
+        assert!(heard.ran() == Ran::Unknown && heard.has_condition(Condition::OutboxFull));
     }
 }

@@ -5,6 +5,7 @@ use std::{ops::Add, time::Duration};
 
 use crate::{
     ErrorKind, Method, MethodId, PlatformError, Ran, RequestId, Service as _,
+    causes::{Causes, Condition, released},
     marks::{Fingerprint, Marks},
     sabotage,
     wait::Backoff,
@@ -40,8 +41,8 @@ fn is_declared_or_once(is_declared: bool, marks: &[(MethodId, Marks)], method: M
 
 /// Whether the error says that a method has run, and that its result is too large for a message.
 pub fn is_result_too_large(kind: &ErrorKind) -> bool {
-    let ErrorKind::Unknown { why } = kind else { return false };
-    why.strip_prefix(UNSENT).is_some_and(|cause| cause.contains(&format!("{LARGE_RESULT} of ")))
+    // This signature is released, and a kind has only its text. With the whole error, ask for its condition.
+    released::causes(kind).condition == Some(Condition::ResultTooLarge)
 }
 
 /// The failed tries of one call.
@@ -62,7 +63,7 @@ impl Tries {
     pub fn failed(&mut self, error: &PlatformError) -> Option<Duration> {
         let is_in_doubt = self.first_unknown.is_some();
         match error.kind() {
-            kind if is_result_too_large(kind) => None,
+            _ if error.has_condition(Condition::ResultTooLarge) => None,
             ErrorKind::Unknown { .. } => {
                 self.first_unknown.get_or_insert_with(|| error.clone());
                 self.unknown_count += 1;
@@ -89,10 +90,15 @@ impl Tries {
 
     /// The call's error. That the last try has not run says nothing of an earlier one.
     pub fn error(self, last: PlatformError) -> PlatformError {
+        let first_condition = self.first_unknown.as_ref().and_then(|first| first.causes().condition);
         match self.first_unknown.filter(|_| last.ran() == Ran::No).map(PlatformError::into_parts) {
             Some((ErrorKind::Unknown { why }, grain)) => {
                 let why = format!("{why}; a repeat has failed too: {last}");
-                grain.iter().fold(ErrorKind::Unknown { why }.into(), PlatformError::at)
+                let causes = Causes::new(last.causes().fault, last.causes().condition.or(first_condition));
+                grain.iter().fold(
+                    PlatformError::new(ErrorKind::Unknown { why }).with_causes(causes),
+                    PlatformError::at,
+                )
             }
             Some(_) | None => last,
         }
@@ -165,5 +171,22 @@ mod tests {
         assert_eq!(repeats(&mut budget, now + PROBE), 2);
         (0..30).for_each(|_| budget.answered(false));
         assert_eq!(repeats(&mut budget, now + PROBE), 3);
+    }
+
+    #[test]
+    fn a_result_that_is_too_large_is_known_by_its_condition() {
+        let large = lost().with_condition(Condition::ResultTooLarge);
+        assert_eq!(Tries::new(RequestId(1)).failed(&large), None);
+        let alike = PlatformError::new(ErrorKind::Unknown { why: format!("{UNSENT}no result of that name") });
+        assert!(Tries::new(RequestId(1)).failed(&alike.with_causes(Causes::default())).is_some());
+    }
+
+    #[test]
+    fn the_error_of_several_tries_has_the_causes_of_the_last() {
+        let (mut tries, causes) =
+            (Tries::new(RequestId(1)), Causes::new(Some(crate::causes::Fault::Blocked), None));
+        tries.failed(&lost());
+        let last = PlatformError::new(ErrorKind::Aborted { why: "reworded".into() }).with_causes(causes);
+        assert_eq!(tries.error(last).causes(), causes);
     }
 }

@@ -88,7 +88,7 @@ pub struct Error {
     pub text2: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub retry_after_ms: u64,
-    /// Panicked.id, TooLarge.limit.
+    /// Panicked.id, TooLarge.limit. For other kinds, their causes; 0 if the text has to tell.
     #[prost(uint64, tag = "5")]
     pub number: u64,
     /// Moved.

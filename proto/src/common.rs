@@ -5,6 +5,7 @@ use std::{cell::RefCell, collections::VecDeque, time::Duration};
 use millet_core::{
     AppError, CallError, Epoch, ErrorKind, GrainId, GrainType, Grant, Key, KeyKind, NodeId, Outcome,
     PlatformError, Refusal, SessionId,
+    causes::{Causes, Condition, Fault, released},
     error::beginning,
     limits,
     model::{NodeInfo, Ownership, TypeDecl},
@@ -104,8 +105,10 @@ pub fn millis(d: Duration) -> u64 {
 
 impl From<PlatformError> for wire::Error {
     fn from(error: PlatformError) -> Self {
+        let number = causes_to_wire(&error);
         let (kind, grain) = error.into_parts();
-        let mut e = Self { kind: kind.name().into(), grain: grain.map(Into::into), ..Self::default() };
+        let mut e =
+            Self { kind: kind.name().into(), number, grain: grain.map(Into::into), ..Self::default() };
         match kind {
             ErrorKind::Moved { holder, node, grant } => {
                 e.holder_session = holder.map_or(0, |s| s.0);
@@ -180,12 +183,65 @@ impl TryFrom<wire::Error> for PlatformError {
             // A newer peer's kind: nothing may be assumed about the turn.
             newer => ErrorKind::Unknown { why: format!("the peer answered {newer:.40}: {text}") },
         };
-        let error = Self::new(kind);
+        let causes =
+            if kind.name() == e.kind { causes_from_wire(&kind, e.number) } else { Causes::default() };
+        let error = Self::new(kind).with_causes(causes);
         Ok(match grain {
             Some(g) => error.at(&g),
             None => error,
         })
     }
+}
+
+/// Whether the field `number` of this kind holds its causes. Released nodes leave it 0 for these, and do not read it.
+fn has_causes(kind: &ErrorKind) -> bool {
+    matches!(
+        kind,
+        ErrorKind::Unknown { .. }
+            | ErrorKind::Aborted { .. }
+            | ErrorKind::Overloaded { .. }
+            | ErrorKind::BadArgument { .. }
+    )
+}
+
+/// From the lowest byte up: 1, the fault and the condition. It is 0 if neither the error nor its text names a cause.
+fn causes_to_wire(error: &PlatformError) -> u64 {
+    let (kind, causes) = (error.kind(), error.causes());
+    if !has_causes(kind) || [causes, released::causes(kind)] == [Causes::default(); 2] {
+        return 0;
+    }
+    let fault = causes.fault.map_or(0, |fault| match fault {
+        Fault::Own => 1,
+        Fault::Blocked => 2,
+        Fault::Unclear => 3,
+    });
+    let condition = causes.condition.map_or(0, |condition| match condition {
+        Condition::ResultTooLarge => 1,
+        Condition::RequestIdReused => 2,
+        Condition::OutboxFull => 3,
+    });
+    u64::from_le_bytes([1, fault, condition, 0, 0, 0, 0, 0])
+}
+
+/// A cause that only a newer build knows counts as none.
+fn causes_from_wire(kind: &ErrorKind, number: u64) -> Causes {
+    if !has_causes(kind) || number == 0 {
+        return released::causes(kind);
+    }
+    let [_, fault, condition, ..] = number.to_le_bytes();
+    let fault = match fault {
+        1 => Some(Fault::Own),
+        2 => Some(Fault::Blocked),
+        3 => Some(Fault::Unclear),
+        _ => None,
+    };
+    let condition = match condition {
+        1 => Some(Condition::ResultTooLarge),
+        2 => Some(Condition::RequestIdReused),
+        3 => Some(Condition::OutboxFull),
+        _ => None,
+    };
+    Causes::new(fault, condition)
 }
 
 impl From<Refusal> for wire::Refusal {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use millet_core::{
     AppError, BootTime, CallError, Chain, Envelope, Epoch, ErrorKind, Frame, GrainId, GrainType, Grant, Key,
     MethodId, NodeId, Outcome, PlatformError, Refusal, RequestId, Sender, SessionId,
+    causes::{Causes, Condition, Fault},
 };
 use millet_proto::{
     common::{outcome_from_wire, outcome_to_wire},
@@ -101,6 +102,42 @@ fn application_outcomes_come_back_as_they_were() {
     ] {
         assert_eq!(outcome_from_wire(outcome_to_wire(sent.clone())).expect("valid"), sent);
     }
+}
+
+#[test]
+fn causes_cross_the_wire_whatever_the_text_says() {
+    let faults = [None, Some(Fault::Own), Some(Fault::Blocked), Some(Fault::Unclear)];
+    let conditions = [
+        None,
+        Some(Condition::ResultTooLarge),
+        Some(Condition::RequestIdReused),
+        Some(Condition::OutboxFull),
+    ];
+    for why in ["reworded", "a program's text (temporary)"] {
+        for (fault, f) in faults.into_iter().zip(0_u64..) {
+            for (condition, c) in conditions.into_iter().zip(0_u64..) {
+                let causes = Causes::new(fault, condition);
+                let sent = wire::Error::from(
+                    PlatformError::new(ErrorKind::Unknown { why: why.into() }).with_causes(causes),
+                );
+                let is_plain = why == "reworded" && causes == Causes::default();
+                assert_eq!(
+                    sent.number,
+                    if is_plain { 0 } else { 1 | (f << 8) | (c << 16) },
+                    "these numbers are frozen"
+                );
+                assert_eq!(sent.text, why);
+                assert_eq!(PlatformError::try_from(sent).expect("valid").causes(), causes);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_error_of_a_released_node_gets_its_causes_from_its_text() {
+    let sent =
+        wire::Error { kind: "Aborted".into(), text: "A/1 is busy (temporary)".into(), ..Default::default() };
+    assert_eq!(Fault::of_error(&PlatformError::try_from(sent).expect("valid")), Fault::Blocked);
 }
 
 /// A newer peer's error must not be taken for "did not run".

@@ -22,7 +22,9 @@ use bytes::Bytes;
 #[doc(inline)]
 pub use millet_core::retries::is_result_too_large;
 use millet_core::{
-    AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
+    AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal,
+    causes::{Causes, Condition},
+    limits,
     retries::{LARGE_RESULT, UNSENT},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -294,10 +296,12 @@ fn too_large(what: &str, bytes: usize, place: &str) -> ErrorKind {
 
 /// The turn ran, but its result cannot be sent: the caller must not take this for "did not run".
 fn unsent<E>(mut kind: ErrorKind) -> CallError<E> {
+    let mut causes = Causes::default();
     if let ErrorKind::TooLarge { what, .. } = &mut kind {
         *what = what.replacen("arguments", LARGE_RESULT, 1);
+        causes.condition = Some(Condition::ResultTooLarge);
     }
-    CallError::Platform(PlatformError::new(ErrorKind::Unknown { why: format!("{UNSENT}{kind}") }))
+    PlatformError::new(ErrorKind::Unknown { why: format!("{UNSENT}{kind}") }).with_causes(causes).into()
 }
 
 #[cold]

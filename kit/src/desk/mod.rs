@@ -6,7 +6,7 @@ mod order;
 mod player;
 mod search;
 
-use millet::{ConsolePage, all::*};
+use millet::{ConsolePage, all::*, core::causes::Condition};
 pub use order::Order;
 pub use player::{LedgerPage, PlayerPage};
 pub use search::{Found, SearchPage};
@@ -138,7 +138,8 @@ pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
 /// `#[once]` refuses a reused id with an error of the platform, which would reach the desk's caller as `Unknown`.
 fn explain_reuse(error: CallError<KitError>) -> CallError<KitError> {
     if let CallError::Platform(cause) = &error
-        && matches!(cause.kind(), ErrorKind::BadArgument { why } if why.contains("other arguments"))
+        && matches!(cause.kind(), ErrorKind::BadArgument { .. })
+        && cause.has_condition(Condition::RequestIdReused)
     {
         return Code::Conflict.error(REUSED_ID).into();
     }

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo,
+    AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, PlatformError, ServiceInfo,
+    causes::Condition,
     marks::{Audience, Marks},
 };
 use serde_json::Value;
@@ -54,6 +55,14 @@ pub trait Codec: Send + Sync {
     /// Whether the error says that the method has run, and that its result was too large to leave its node.
     fn is_result_too_large(&self, _error: &ErrorKind) -> bool {
         false
+    }
+}
+
+impl dyn Codec {
+    /// Whether the error's cause, or else this codec, says that the result was too large to leave its node.
+    #[doc(hidden)]
+    pub fn has_lost_a_large_result(&self, error: &PlatformError) -> bool {
+        error.has_condition(Condition::ResultTooLarge) || self.is_result_too_large(error.kind())
     }
 }
 

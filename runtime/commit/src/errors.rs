@@ -2,8 +2,8 @@
 
 use millet_core::{ErrorKind, Outcome, PlatformError};
 
-pub(crate) fn fail(kind: ErrorKind) -> Outcome {
-    Err(PlatformError::new(kind).into())
+pub(crate) fn fail(error: impl Into<PlatformError>) -> Outcome {
+    Err(error.into().into())
 }
 
 pub(crate) fn unanswered() -> ErrorKind {

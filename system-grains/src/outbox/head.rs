@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use millet_core::{Epoch, ErrorKind, PlatformError, sabotage};
+use millet_core::{Epoch, ErrorKind, PlatformError, causes::Condition, sabotage};
 use serde::{Deserialize, Serialize};
 
 /// Beyond this, a push by a call is refused with `Overloaded`.
 pub(crate) const CALL_BOUND: Bound = Bound { pushes: 1024, bytes: 1024 * 1024 };
 /// Beyond this, a sent push is dropped and counted. It is higher, so that calls cannot crowd out what cannot be refused.
 pub(crate) const SEND_BOUND: Bound = Bound { pushes: 4096, bytes: 4 * 1024 * 1024 };
-/// The text by which [`is_full`] knows its error, also from another build.
-const FULL: &str = "the user's outbox is full";
 
 /// How much may wait.
 pub(crate) struct Bound {
@@ -26,23 +24,23 @@ impl Bound {
 
     pub(crate) fn refusal(&self) -> PlatformError {
         let Self { pushes, bytes } = self;
-        let what =
-            format!("{FULL} ({pushes} pushes or {bytes} bytes) until a client fetches them or they expire");
-        ErrorKind::Overloaded { retry_after: Duration::from_secs(60), what }.into()
+        let what = format!(
+            "the user's outbox is full ({pushes} pushes or {bytes} bytes) until a client fetches them or they expire"
+        );
+        PlatformError::new(ErrorKind::Overloaded { retry_after: Duration::from_secs(60), what })
+            .with_condition(Condition::OutboxFull)
     }
 }
 
 /// Whether a push was refused for a full outbox. Unlike another `Overloaded`, that may last until the user comes back.
 pub fn is_full(error: &PlatformError) -> bool {
-    matches!(error.kind(), ErrorKind::Overloaded { what, .. } if what.contains(FULL))
+    matches!(error.kind(), ErrorKind::Overloaded { .. }) && error.has_condition(Condition::OutboxFull)
 }
 
 /// A refusal changes nothing. The runtime still calls it `Unknown` if an earlier turn's hint left while the call waited.
 pub(crate) fn as_refusal(error: PlatformError) -> PlatformError {
     match error.kind() {
-        ErrorKind::Unknown { why } if why.contains(&CALL_BOUND.refusal().kind().to_string()) => {
-            CALL_BOUND.refusal()
-        }
+        ErrorKind::Unknown { .. } if error.has_condition(Condition::OutboxFull) => CALL_BOUND.refusal(),
         _ => error,
     }
 }
@@ -109,5 +107,28 @@ impl Head {
         let told = self.notice.as_ref().map(|(_, missed)| *missed).unwrap_or_default();
         let (expired, dropped) = (self.missed.expired + told.expired, self.missed.dropped + told.dropped);
         OutboxStatus { expired, dropped, ..OutboxStatus::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millet_core::causes::released;
+
+    use super::*;
+
+    #[test]
+    fn a_full_outbox_is_known_by_its_condition() {
+        assert!(is_full(&CALL_BOUND.refusal()));
+        assert!(!is_full(&CALL_BOUND.refusal().into_parts().0.into()), "the same text without the cause");
+        let wrapped = PlatformError::new(ErrorKind::Unknown { why: "reworded".into() });
+        assert!(is_full(&as_refusal(wrapped.with_condition(Condition::OutboxFull))));
+    }
+
+    #[test]
+    fn released_nodes_recognize_the_refusal() {
+        let refusal = CALL_BOUND.refusal();
+        for kind in [refusal.kind(), &ErrorKind::Unknown { why: refusal.to_string() }] {
+            assert_eq!(released::causes(kind).condition, Some(Condition::OutboxFull));
+        }
     }
 }

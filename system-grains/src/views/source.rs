@@ -210,7 +210,7 @@ impl Source {
                 let error = codec.error(&error);
                 Err(failed(error.as_str().or(error["message"].as_str()).unwrap_or("the grain has refused")))
             }
-            Err(CallError::Platform(error)) if codec.is_result_too_large(error.kind()) => Err(too_large()),
+            Err(CallError::Platform(error)) if codec.has_lost_a_large_result(&error) => Err(too_large()),
             Err(CallError::Platform(error)) => return Err(error.kind().clone()),
         })
     }

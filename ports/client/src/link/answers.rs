@@ -20,7 +20,7 @@ impl Link {
             Ok(Ok(json)) => return self.deliver(call, Ok(json), "yes", now),
             Ok(Err(kind)) => platform_error(&kind),
             Err(CallError::App(error)) => (self.own_error(&codec.error(&error)), "yes"),
-            Err(CallError::Platform(error)) if codec.is_result_too_large(error.kind()) => {
+            Err(CallError::Platform(error)) if codec.has_lost_a_large_result(&error) => {
                 (self.counted(Reason::AnswerTooLarge), "yes")
             }
             Err(CallError::Platform(error)) => {

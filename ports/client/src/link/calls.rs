@@ -203,7 +203,7 @@ impl Link {
         }
         if let Err(CallError::Platform(error)) = &outcome
             && error.ran() == Ran::Unknown
-            && !call.route.codec.is_result_too_large(error.kind())
+            && !call.route.codec.has_lost_a_large_result(error)
         {
             let margin = limits::CALL_SETTLED - limits::CALL_DEADLINE;
             self.calls.lists_mut().unknown.push((call.target.clone(), call.deadline.after(margin)));

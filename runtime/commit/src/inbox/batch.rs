@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, CallError, Envelope, ErrorKind, Outcome, Ran, limits, sabotage,
+    AppError, CallError, Envelope, ErrorKind, Outcome, PlatformError, Ran, limits, sabotage,
     store::{MessageId, Outgoing, StoreError},
 };
 use parking_lot::Mutex;
@@ -94,7 +94,7 @@ impl Active {
                 return Err(error.into_parts().0);
             }
             Err(CallError::Platform(error)) => {
-                work.failed(self, next, Fault::of(error.kind()), error.to_string())
+                work.failed(self, next, Fault::of_error(&error), error.to_string())
             }
             Err(error) => work.failed(self, next, Fault::Own, describe(error)),
         }
@@ -143,7 +143,7 @@ impl BorrowedGrain<'_> {
     /// Stages the message's effect with its removal (T10), or rolls its turn back (T12).
     async fn take(&mut self, next: &Next, undo: &mut Undo) -> Result<(), (Fault, String)> {
         let (Entry { id, message }, failure) =
-            (&next.entry, |error: ErrorKind| (Fault::of(&error), reason(error)));
+            (&next.entry, |error: ErrorKind| fault_and_reason(error.into()));
         let ran = match &next.step {
             Step::Park(why) => {
                 let (to, body) =
@@ -152,7 +152,7 @@ impl BorrowedGrain<'_> {
                 Ok(())
             }
             _ if message.method == FORGET => {
-                Box::pin(self.forget(&message.args)).await.map_err(|error| failure(error.into_parts().0))
+                Box::pin(self.forget(&message.args)).await.map_err(fault_and_reason)
             }
             _ => {
                 let (outcome, fault) =
@@ -170,6 +170,10 @@ impl BorrowedGrain<'_> {
         });
         self.stage(undo, vec![*id].into()).await.map_err(failure)
     }
+}
+
+fn fault_and_reason(error: PlatformError) -> (Fault, String) {
+    (Fault::of_error(&error), reason(error.into_parts().0))
 }
 
 /// `None` unless the store has refused a commit for what it holds.

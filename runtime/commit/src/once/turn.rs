@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
-use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId, sabotage};
+use millet_core::{
+    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId, causes::Condition, sabotage,
+};
 use tokio::sync::oneshot;
 
 use super::players::Player;
@@ -124,7 +126,7 @@ impl BorrowedGrain<'_> {
             request.as_ref().map_or((call.request, retry), |once| (once.id, Some(once.retry.clone())));
         let running = retry.map(|retry| self.active.node().begin_try(call.target.clone(), id, Some(retry)));
         let work = running.as_ref().filter(|running| running.is_of_stored_work());
-        let note = |error: &PlatformError| work.iter().for_each(|work| work.note(Fault::of(error.kind())));
+        let note = |error: &PlatformError| work.iter().for_each(|work| work.note(Fault::of_error(error)));
         let turn = async {
             if let Some(request) = &request
                 && let Some(outcome) = Box::pin(self.look_up(request, cause)).await.inspect_err(note)?
@@ -211,7 +213,9 @@ impl BorrowedGrain<'_> {
         if record.digest != request.digest {
             let why =
                 format!("`{name}` was called with this id and other arguments; give each request its own id");
-            return Err(ErrorKind::BadArgument { why }.into());
+            return Err(
+                PlatformError::new(ErrorKind::BadArgument { why }).with_condition(Condition::RequestIdReused)
+            );
         }
         self.active.node().count(Counter::Replayed, 1);
         let answer = BASE64.decode(&record.answer).ok().and_then(|bytes| decode::<Returned>(&bytes).ok());

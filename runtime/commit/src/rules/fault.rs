@@ -1,47 +1,55 @@
-//! Whose fault a failed try of stored work is (T16). Pure.
-//!
-//! An error that passes through a transaction or another turn becomes `Aborted` or `Unknown`. These kinds are released
-//! and have only a text, so its last words carry the fault.
+//! Whose fault a failed try of stored work is (T16), and how the reason for an abort carries that. Pure.
 
-use millet_core::ErrorKind;
+pub use millet_core::causes::Fault;
+use millet_core::{
+    ErrorKind, PlatformError,
+    causes::{Causes, released},
+};
+use serde::{Deserialize, Serialize};
 
-/// Of several in one try, the highest counts.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub enum Fault {
-    /// Its own: every try may fail alike.
-    #[default]
-    Own,
-    /// Something that it needs is full, busy, quarantined or down.
-    Blocked,
-    /// It has made a call that never answered. That may be an outage, or its own doing.
-    Unclear,
+/// Why an attempt of a transaction aborts: a text for people, and the fault.
+///
+/// Released nodes read it as one string and refuse anything else. So between nodes the fault is the text's ending, which
+/// is parsed once, on arrival.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub struct AbortReason {
+    fault: Fault,
+    text: String,
 }
 
-impl Fault {
-    /// What a failed call or send means for the turn that has made it.
-    pub fn of(error: &ErrorKind) -> Self {
-        let named = |why: &str| {
-            [Self::Own, Self::Blocked, Self::Unclear].into_iter().find(|f| why.ends_with(f.words()))
-        };
-        match error {
-            ErrorKind::Aborted { why } => named(why).unwrap_or(Self::Own),
-            ErrorKind::Unknown { why } => named(why).unwrap_or(Self::Unclear),
-            ErrorKind::DeadlineExceeded { blocker: Some(_) } => Self::Blocked,
-            _ if error.is_retryable() => Self::Blocked,
-            _ => Self::Own,
-        }
+impl AbortReason {
+    /// Adds the fault's ending to the text. `Own` needs one only if the text happens to end like another fault's.
+    pub fn new(fault: Fault, text: String) -> Self {
+        let is_plain = fault == Fault::Own && released::fault(&text).is_none();
+        Self { fault, text: if is_plain { text } else { fault.named_in(text) } }
     }
 
-    /// The text of an `Aborted` or `Unknown` with this fault.
-    pub fn named_in(self, why: String) -> String {
-        if why.ends_with(self.words()) { why } else { why + self.words() }
+    /// A reason that is the transaction's own fault.
+    pub fn own(text: String) -> Self {
+        Self::new(Fault::Own, text)
     }
 
-    fn words(self) -> &'static str {
-        match self {
-            Self::Own => " (not temporary)",
-            Self::Blocked => " (temporary)",
-            Self::Unclear => " (may be temporary)",
-        }
+    /// Something that the transaction needs is full, busy or down.
+    pub fn blocked(why: impl ToString) -> Self {
+        Self::new(Fault::Blocked, why.to_string())
+    }
+
+    /// The `Aborted` for the caller.
+    pub fn into_error(self) -> PlatformError {
+        PlatformError::new(ErrorKind::Aborted { why: self.text })
+            .with_causes(Causes::new(Some(self.fault), None))
+    }
+}
+
+impl From<String> for AbortReason {
+    fn from(text: String) -> Self {
+        Self { fault: released::fault(&text).unwrap_or(Fault::Own), text }
+    }
+}
+
+impl From<AbortReason> for String {
+    fn from(reason: AbortReason) -> Self {
+        reason.text
     }
 }

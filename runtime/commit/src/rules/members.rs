@@ -3,7 +3,11 @@
 use millet_core::{Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage, store::Part};
 use serde::{Deserialize, Serialize};
 
-use super::{fault::Fault, is_change, lock::Access};
+use super::{
+    fault::{AbortReason, Fault},
+    is_change,
+    lock::Access,
+};
 use crate::errors::reason;
 
 /// What a joined call and all calls below it have done. Its answer carries this.
@@ -58,9 +62,9 @@ pub enum Abort {
     Conflict(GrainId),
     /// A fault that another attempt may not meet.
     #[serde(rename = "Passing")]
-    Retryable(String),
+    Retryable(AbortReason),
     /// A fault that every attempt would meet.
-    Final(String),
+    Final(AbortReason),
     /// A method of this grain has returned its own error after a change. The transaction can still answer with an error.
     Refused(GrainId),
 }
@@ -74,23 +78,23 @@ impl Abort {
             ErrorKind::DeadlineExceeded { .. } => true,
             _ => kind.is_retryable() || kind.ran() == Ran::Unknown,
         };
-        let fault = Fault::of(&kind);
+        let fault = Fault::of_error(error);
         let why = grain.map(|grain| format!("{grain}: ")).unwrap_or_default() + &reason(kind);
-        let why = if fault == Fault::Own { why } else { fault.named_in(why) };
+        let why = AbortReason::new(fault, why);
         if is_transient { Self::Retryable(why) } else { Self::Final(why) }
     }
 
     /// The error for the caller.
-    pub fn error(&self) -> ErrorKind {
+    pub fn error(&self) -> PlatformError {
         let why = match self {
-            Self::Conflict(grain) => Fault::Blocked.named_in(format!("{grain} is busy")),
+            Self::Conflict(grain) => AbortReason::blocked(format!("{grain} is busy")),
             Self::Retryable(why) | Self::Final(why) => why.clone(),
-            Self::Refused(grain) => format!(
+            Self::Refused(grain) => AbortReason::own(format!(
                 "{grain} returned an error after a change, and its caller went on; return an error too, or check before \
                  the change"
-            ),
+            )),
         };
-        ErrorKind::Aborted { why }
+        why.into_error()
     }
 }
 
@@ -146,7 +150,7 @@ impl Members {
             .any(|known| generation(known) != generation(&member) && known.grain.ty == member.grain.ty)
         {
             let why = format!("the shards of {} have changed", member.grain.ty);
-            self.abort(Abort::Retryable(Fault::Blocked.named_in(why)));
+            self.abort(Abort::Retryable(AbortReason::blocked(why)));
         }
         match self.held.iter_mut().find(|known| known.grain == member.grain) {
             Some(known) if known.hold == member.hold && known.call_count > member.call_count => {}
@@ -154,13 +158,16 @@ impl Members {
             Some(known) => {
                 sabotage!(T4, return *known = member);
                 let why = format!("{} was released before the transaction ended", member.grain);
-                self.abort(Abort::Retryable(Fault::Blocked.named_in(why)));
+                self.abort(Abort::Retryable(AbortReason::blocked(why)));
                 self.held.push(member);
             }
             None => self.held.push(member),
         }
         if self.held.len() > limits::COMMIT_PARTS {
-            self.abort(Abort::Final(format!("a transaction may have {} grains", limits::COMMIT_PARTS)));
+            self.abort(Abort::Final(AbortReason::own(format!(
+                "a transaction may have {} grains",
+                limits::COMMIT_PARTS
+            ))));
         }
     }
 

@@ -17,7 +17,7 @@ use crate::{
     history::entry::name_partners,
     rules::{
         Verdict, ending,
-        fault::Fault,
+        fault::AbortReason,
         members::{Abort, Member, Members},
         route::{self, Handed},
     },
@@ -64,10 +64,10 @@ impl Coordinator {
             Ok(()) => Ok(self.root.checked(outcome).await),
             Err(StoreError::Unknown(why)) if verdict == Verdict::Unknown => Ok(in_doubt(&why)),
             Err(error @ (StoreError::Unknown(_) | StoreError::Unavailable(_))) => {
-                Err(Abort::Retryable(blocked(error)))
+                Err(Abort::Retryable(AbortReason::blocked(error)))
             }
-            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(blocked(error))),
-            Err(error @ StoreError::Full(_)) => Ok(fail(ErrorKind::Aborted { why: blocked(error) })),
+            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(AbortReason::blocked(error))),
+            Err(error @ StoreError::Full(_)) => Ok(fail(AbortReason::blocked(error).into_error())),
             Err(error) => Ok(fail(ErrorKind::Aborted { why: error.to_string() })),
         };
         self.root.decide(self.attempt, verdict);
@@ -103,7 +103,10 @@ impl Coordinator {
         let settled = join_all(Vec::from_iter(ahead().map(|member| self.is_settled(member)))).await;
         let Some((lost, _)) = ahead().zip(settled).find(|(_, is_settled)| !is_settled) else { return Ok(()) };
         self.send_verdict_to_all(members, Verdict::Aborted);
-        Err(Abort::Retryable(blocked(format!("an earlier commit of {} is not stored", lost.grain))))
+        Err(Abort::Retryable(AbortReason::blocked(format!(
+            "an earlier commit of {} is not stored",
+            lost.grain
+        ))))
     }
 
     async fn is_settled(&self, Member { grain, session, .. }: &Member) -> bool {
@@ -174,10 +177,10 @@ impl Coordinator {
             Handed::Stored if is_checked && !holds_root => Ok(outcome),
             Handed::Stored => Ok(self.root.checked(outcome).await),
             Handed::Unknown(why) if verdict == Verdict::Unknown => Ok(in_doubt(&why)),
-            Handed::Unknown(why) | Handed::Dropped(why) => Err(Abort::Retryable(blocked(why))),
+            Handed::Unknown(why) | Handed::Dropped(why) => Err(Abort::Retryable(AbortReason::blocked(why))),
             Handed::Refused(why) => {
                 self.note_refused();
-                Err(Abort::Retryable(blocked(why)))
+                Err(Abort::Retryable(AbortReason::blocked(why)))
             }
             Handed::Declined => unreachable!("it has no verdict"),
         };
@@ -253,10 +256,6 @@ impl Coordinator {
 /// After a method's own error, only the first grain keeps anything.
 fn for_others(outcome: &Outcome, verdict: Verdict) -> Verdict {
     if outcome.is_ok() || verdict == Verdict::Stale { verdict } else { Verdict::Aborted }
-}
-
-fn blocked(why: impl ToString) -> String {
-    Fault::Blocked.named_in(why.to_string())
 }
 
 fn in_doubt(why: &str) -> Outcome {

@@ -16,7 +16,7 @@ use crate::{
     errors::{fail, reason},
     rules::{
         Attempt, Timestamp,
-        fault::Fault,
+        fault::{AbortReason, Fault},
         lock::Access,
         members::{Abort, Members},
         millis,
@@ -86,7 +86,7 @@ impl Coordinator {
                 Err(abort) => abort,
             };
             let owner = self.root.owner();
-            let lost = work.as_ref().filter(|_| Fault::of(&abort.error()) == Fault::Unclear);
+            let lost = work.as_ref().filter(|_| Fault::of_error(&abort.error()) == Fault::Unclear);
             let gives_up = lost
                 .is_some_and(|work| std::mem::replace(&mut has_lost_a_call, true) || work.has_failed_before);
             let is_in_time = match abort {
@@ -95,7 +95,9 @@ impl Coordinator {
                 _ => owner.pause(backoff.pause(), self.call.deadline).await,
             };
             if !is_in_time && has_lost_a_call {
-                break fail(ErrorKind::Aborted { why: Fault::Unclear.named_in(reason(abort.error())) });
+                break fail(
+                    AbortReason::new(Fault::Unclear, reason(abort.error().into_parts().0)).into_error(),
+                );
             } else if !is_in_time {
                 break fail(abort.error());
             }
@@ -185,7 +187,7 @@ impl Coordinator {
             // The message stays, and nobody hears the error.
             (outcome @ Err(_), _) if self.taken.is_some() => Ok(outcome),
             _ if self.root.owner().now() >= self.until => {
-                Err(Abort::Retryable("its deadline has passed".into()))
+                Err(Abort::Retryable(AbortReason::own("its deadline has passed".into())))
             }
             (outcome, _) => return self.commit(outcome, members).await,
         };

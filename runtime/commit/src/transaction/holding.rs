@@ -21,7 +21,7 @@ use crate::{
     rules::{
         Attempt, Verdict,
         ending::{self, Ending},
-        fault::Fault,
+        fault::{AbortReason, Fault},
         is_change,
         lock::Step,
         members::{Abort, Member, Members, Standing},
@@ -228,7 +228,7 @@ impl Hold {
         };
         if let (Err(error), Fault::Blocked | Fault::Unclear) = (&outcome, fault) {
             // The method may have made an error of its own of that (T16).
-            members.abort(Abort::Final(fault.named_in(format!("{grain}: {error}"))));
+            members.abort(Abort::Final(AbortReason::new(fault, format!("{grain}: {error}"))));
         }
         if !matches!(outcome, Err(CallError::Platform(_))) {
             let collected =

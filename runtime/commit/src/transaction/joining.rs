@@ -11,7 +11,10 @@ use crate::{
     Active, Cause,
     errors::unanswered,
     fields::moved_rows::MovedRows,
-    rules::members::{Abort, Members},
+    rules::{
+        fault::AbortReason,
+        members::{Abort, Members},
+    },
     state::LockRequest,
     wire::{Answer, Join, Returned},
 };
@@ -114,7 +117,7 @@ impl Active {
             let (grain, limit) = (self.owner().grain(), limits::MESSAGE_BYTES);
             let why = format!("the answer and changes of a call to {grain} may have {limit} bytes");
             answer.members.take_parts(None);
-            answer.members.abort(Abort::Final(why));
+            answer.members.abort(Abort::Final(AbortReason::own(why)));
             Answer { returned: None, ..answer }.encode().unwrap_or_default()
         })
     }

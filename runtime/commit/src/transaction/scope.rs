@@ -20,7 +20,7 @@ use crate::{
     fields::moved_rows::MovedRows,
     rules::{
         Attempt,
-        fault::Fault,
+        fault::{AbortReason, Fault},
         lock::Access,
         members::{Abort, Members},
         millis,
@@ -108,9 +108,9 @@ impl Scope {
         for (grain, answer) in grains.iter().zip(answers) {
             record_answer(&mut members, grain, answer, None);
             if outcome.is_ok() {
-                members.abort(Abort::Final(format!(
+                members.abort(Abort::Final(AbortReason::own(format!(
                     "a call to {grain} was dropped; await every call of a transaction"
-                )));
+                ))));
             }
             // The method cannot know what the call has done, so its own error must abort (T5).
             members.has_changed = true;
@@ -121,10 +121,10 @@ impl Scope {
     pub fn refuse(&self, what: &str) -> Result<(), ErrorKind> {
         sabotage!(T8Output, return Ok(()));
         let grain = self.active.owner().grain();
-        Err(self.abort(Abort::Final(format!(
+        Err(self.abort(Abort::Final(AbortReason::own(format!(
             "{grain} has made {what} in a transaction, which could not be rolled back; move it to a method without \
              #[transaction], and use `ctx.send` to run that after the commit"
-        ))))
+        )))))
     }
 
     /// Leaves a change of the grain's memory to the commit, because an abort could not roll it back.
@@ -172,13 +172,13 @@ impl Scope {
             }
             match (record_answer(&mut members, &grain, answer, Some(&self.moved_rows)), &members.abort) {
                 (Some(returned), None | Some(Abort::Refused(_))) => returned.into_outcome(),
-                (_, abort) => fail(abort.as_ref().map_or_else(unanswered, Abort::error)),
+                (_, abort) => fail(abort.as_ref().map_or_else(|| unanswered().into(), Abort::error)),
             }
         })
     }
 
     fn abort(&self, abort: Abort) -> ErrorKind {
-        let error = abort.error();
+        let (error, _) = abort.error().into_parts();
         self.members.lock().abort(abort);
         error
     }

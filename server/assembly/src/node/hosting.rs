@@ -277,8 +277,4 @@ impl Codec for Json {
     fn error(&self, error: &AppError) -> serde_json::Value {
         self.0.error(error)
     }
-
-    fn is_result_too_large(&self, error: &ErrorKind) -> bool {
-        millet_client::codec::is_result_too_large(error)
-    }
 }

@@ -9,7 +9,7 @@ use super::grain;
 use crate::rules::{
     Attempt, Timestamp, Verdict,
     ending::{self, Ending},
-    fault::Fault,
+    fault::{AbortReason, Fault},
     group::Group,
     lock::{Access, Asked, Lock, Step},
     members::{Abort, Member, Members},
@@ -117,13 +117,28 @@ fn t5_a_failed_call_aborts_and_is_retried_if_another_attempt_may_succeed() {
         let abort = members.abort.unwrap();
         let retried = ["Moved", "Fenced", "Unavailable", "Overloaded", "DeadlineExceeded", "Unknown"];
         assert_eq!(matches!(abort, Abort::Retryable(_)), retried.contains(&kind.name()), "{kind}");
-        assert_eq!((Fault::of(&abort.error()), members.unanswered), (Fault::of(&kind), vec![grain(1)]));
+        assert_eq!((Fault::of_error(&abort.error()), members.unanswered), (Fault::of(&kind), vec![grain(1)]));
     }
     assert_eq!(
-        crate::wire::encode(&Abort::Retryable("x".into())),
+        crate::wire::encode(&Abort::Retryable(AbortReason::own("x".into()))),
         &b"\x81\xa7Passing\xa1x"[..],
         "as 0.1.1 has it"
     );
+}
+
+#[test]
+fn t16_an_abort_keeps_its_fault_between_nodes_whatever_its_text_says() {
+    let blocked = millet_core::causes::Causes::new(Some(Fault::Blocked), None);
+    let aborted = |why: &str| millet_core::PlatformError::new(ErrorKind::Aborted { why: why.into() });
+    for (error, fault) in [
+        (aborted("reworded").with_causes(blocked), Fault::Blocked),
+        (aborted("closed (temporary)"), Fault::Own),
+    ] {
+        let sent = Abort::of(&error);
+        let arrived: Abort = crate::wire::decode(&crate::wire::encode(&sent)).unwrap();
+        assert_eq!([Fault::of_error(&sent.error()), Fault::of_error(&arrived.error())], [fault; 2]);
+        assert_eq!(Fault::of(arrived.error().kind()), fault, "as a released node reads it");
+    }
 }
 
 #[test]
