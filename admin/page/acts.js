@@ -1,6 +1,6 @@
 // Everything that changes the cluster. Each act opens a dialog, and runs only when it is confirmed there.
 
-import { NoAnswer, ask, newId, session } from "./api.js";
+import { CallError, NoAnswer, ask, newId, session } from "./api.js";
 import { byId, h, replace, visible } from "./dom.js";
 import { grainText } from "./format.js";
 import { refreshAll } from "./panels.js";
@@ -61,7 +61,7 @@ export function callButton(name) {
         ids.delete(call);
         return json(resultJson);
       } catch (error) {
-        if (`${error}`.includes("the call has run")) ids.delete(call);
+        if (error instanceof CallError && error.hasRun) ids.delete(call);
         else ids.set(call, id);
         throw error;
       }

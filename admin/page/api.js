@@ -69,14 +69,16 @@ async function post(method, request, metadata, parse = JSON.parse) {
   const needsToken = response.status === 401 || (response.status === 403 && method === "GetCaller" && token);
   if (needsToken && token === session.token()) session.onSignedOut(token && answer.message);
   const message = answer.error?.message || answer.message || `${method} has failed with status ${response.status}.`;
-  throw new CallError(message, answer.kind === "App");
+  throw new CallError(message, answer.kind === "App", answer.ran === "yes");
 }
 
 /** The node has answered with an error. */
 export class CallError extends Error {
-  /** @param {string} message @param {boolean} isRefusal */
-  constructor(message, isRefusal) {
+  /** @param {string} message @param {boolean} isRefusal @param {boolean} [hasRun] */
+  constructor(message, isRefusal, hasRun = false) {
     super(message);
+    /** Whether a grain's method has run to its end. */
+    this.hasRun = hasRun;
     /** Whether it is a grain method's own error, which a `#[once]` method keeps as its answer. */
     this.isRefusal = isRefusal;
   }

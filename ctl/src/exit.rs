@@ -3,6 +3,7 @@
 
 use std::process::ExitCode;
 
+use millet_proto::status::cause::StatusCause;
 use tonic::{Code, Status};
 
 use crate::text::clean;
@@ -76,13 +77,14 @@ impl Trouble {
             Code::Unknown if std::error::Error::source(status).is_some() => Code::Unavailable,
             code => code,
         };
+        let cause = StatusCause::of(status);
         let (exit, next) = match code {
             Code::NotFound => {
                 (Exit::NotFound, "see what there is: milletctl node list, milletctl grain kinds")
             }
             Code::InvalidArgument | Code::OutOfRange => (Exit::Usage, "correct the argument that it names"),
             Code::Unauthenticated => (Exit::NotAllowed, "name a file with a good token: --token-file"),
-            Code::PermissionDenied if status.message().contains(" is secret: ") => {
+            Code::PermissionDenied if cause == Some(StatusCause::SecretState) => {
                 (Exit::NotAllowed, "no role may see it here; use milletctl data export")
             }
             Code::PermissionDenied => (Exit::NotAllowed, "ask for the right to do it"),
@@ -92,7 +94,7 @@ impl Trouble {
             Code::Unimplemented => {
                 let what = match status.message() {
                     "" => "this address does not serve that",
-                    said if said.starts_with("/millet.admin.") => {
+                    _ if cause == Some(StatusCause::UnknownAdminMethod) => {
                         "this node runs an older build, which cannot do that"
                     }
                     said => said,
@@ -169,5 +171,13 @@ mod tests {
     #[test]
     fn what_a_server_says_stays_on_one_line_and_moves_no_cursor() {
         assert_eq!(one_line("no:\n  not\ttoday\r\n\u{1b}[2J"), "no: not today \\u{1b}[2J");
+    }
+
+    #[test]
+    fn the_advice_follows_the_cause_whatever_the_message_says() {
+        let secret = StatusCause::SecretState.mark(Status::permission_denied("reworded"));
+        assert!(Trouble::of_read(&secret, "a").next.contains("data export"));
+        let old = StatusCause::UnknownAdminMethod.mark(Status::unimplemented("reworded"));
+        assert!(Trouble::of_read(&old, "a").what.contains("older build"));
     }
 }

@@ -6,9 +6,12 @@
 //! outcome in wire form; where that does not fit, it gets the whole outcome as the answer's message, if it
 //! has asked for it ([`WHOLE`]).
 //!
+//! - `cause`: why an operator's request has failed.
 //! - `headers`: how much a status may take.
 //! - `rpc`: the messages in its details.
 
+#[doc(hidden)]
+pub mod cause;
 mod headers;
 mod rpc;
 

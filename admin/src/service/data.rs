@@ -269,7 +269,7 @@ pub(super) fn at(node: &SessionInfo, status: &Status) -> Status {
         Code::Unimplemented => {
             Status::failed_precondition(format!("{name} runs an older build: upgrade it first"))
         }
-        code => Status::new(code, format!("{name}: {}", status.message())),
+        _ => millet_proto::status::cause::passed_on(status, format!("{name}: {}", status.message())),
     }
 }
 

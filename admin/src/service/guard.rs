@@ -11,7 +11,10 @@ use millet_ports::security::{
     Bearer,
     access::{Access, HEALTH, REFLECTION, turned_away, unauthenticated},
 };
-use millet_proto::permission::{Permission, needed};
+use millet_proto::{
+    permission::{Permission, needed},
+    status::cause::StatusCause,
+};
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
@@ -45,7 +48,9 @@ fn decide(level: Level, giver: &str, path: &str) -> Result<(), Status> {
         Permission::Operate => "operate",
         Permission::Destroy => "destroy",
         Permission::Unspecified => {
-            return Err(Status::unimplemented(format!("{path:.128} is no method of the admin listener")));
+            let status = Status::unimplemented(format!("{path:.128} is no method of the admin listener"));
+            let is_admin = path.starts_with("/millet.admin.");
+            return Err(if is_admin { StatusCause::UnknownAdminMethod.mark(status) } else { status });
         }
     };
     Err(Status::permission_denied(format!("{path} needs the permission {wanted}, which {giver}")))

@@ -68,6 +68,7 @@ use millet_proto::{
         node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
         reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
     },
+    status::cause::StatusCause,
     wire::{
         inspect_console_server::InspectConsoleServer, inspect_data_server::InspectDataServer,
         inspect_server::InspectServer, members_server::MembersServer,
@@ -235,9 +236,9 @@ impl Admin {
     /// Refuses to show a secret state or table. Only a host of the type knows, so any other node refuses too.
     fn refuse_secret(&self, grain: &millet_core::GrainId, state: &str) -> Result<(), Status> {
         match self.runtime()?.is_secret(grain, state).map_err(Status::failed_precondition)? {
-            true => Err(Status::permission_denied(format!(
+            true => Err(StatusCause::SecretState.mark(Status::permission_denied(format!(
                 "{state:?} is secret: only an export or a backup has it"
-            ))),
+            )))),
             false => Ok(()),
         }
     }

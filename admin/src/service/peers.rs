@@ -84,9 +84,10 @@ impl Admin {
         let (name, addr) = (&node.node.name, &node.node.peer_addr);
         match tokio::time::timeout(limit, ask(client)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) => {
-                Err(Status::new(status.code(), format!("{name} ({addr}): {}", status.message())))
-            }
+            Ok(Err(status)) => Err(millet_proto::status::cause::passed_on(
+                &status,
+                format!("{name} ({addr}): {}", status.message()),
+            )),
             Err(_) => {
                 Err(Status::deadline_exceeded(format!("{name} ({addr}) did not answer within {limit:?}")))
             }

@@ -20,6 +20,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
 use millet_ports::grpc::{FIRST_BYTES, HTTP1_ANSWER, discard};
 use millet_proto::permission::{Permission, needed};
+use millet_proto::status::cause::StatusCause;
 pub use program_pages::{ProgramPage, ProgramPages};
 use prost_reflect::MethodDescriptor;
 use serde_json::json;
@@ -175,8 +176,17 @@ fn as_json(answer: Result<Bytes, Status>) -> Response<Body> {
         // Not 503, which proxies retry: a call may have run.
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR,
     };
-    let json = answer.unwrap_or_else(|status| json!({ "message": status.message() }).to_string().into());
-    response(code, "application/json", json)
+    response(code, "application/json", answer.unwrap_or_else(|status| error_json(&status).to_string().into()))
+}
+
+/// A grain call that has run and failed says so in `ran`, as a plain POST does.
+fn error_json(status: &Status) -> serde_json::Value {
+    match (status.code(), StatusCause::of(status)) {
+        (Code::Aborted, Some(StatusCause::GrainCallFailed)) => {
+            json!({ "message": status.message(), "ran": "yes" })
+        }
+        _ => json!({ "message": status.message() }),
+    }
 }
 
 fn response(status: StatusCode, content: &'static str, body: Bytes) -> Response<Body> {

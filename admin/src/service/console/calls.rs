@@ -12,6 +12,7 @@ use millet_ports::{
 };
 use millet_proto::{
     admin::{CallGrainRequest, CallGrainResponse, GrainMethod, ListMethodsResponse},
+    status::cause::StatusCause,
     wire::InspectCallRequest,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -118,7 +119,8 @@ fn post(
 
 /// The error of a call that another node was asked to make.
 pub(super) fn forwarded(status: Status) -> Status {
-    if status.code() == Code::Unimplemented || status.message().starts_with("the call ") {
+    if status.code() == Code::Unimplemented || StatusCause::of(&status) == Some(StatusCause::GrainCallFailed)
+    {
         return status;
     }
     Status::unknown(format!("the call may have run: {}", status.message()))
@@ -132,5 +134,19 @@ fn failure(error: &Value) -> Status {
         Some("yes") => (Code::Aborted, "has run and failed"),
         _ => (Code::Unknown, "may have run"),
     };
-    Status::new(code, format!("the call {ran}: {}", error["message"].as_str().unwrap_or_default()))
+    let message = format!("the call {ran}: {}", error["message"].as_str().unwrap_or_default());
+    StatusCause::GrainCallFailed.mark(Status::new(code, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_failure_keeps_its_code_whatever_its_message_says() {
+        let failed = failure(&serde_json::json!({ "ran": "yes" }));
+        let reworded = Status::with_metadata(failed.code(), "reworded", failed.metadata().clone());
+        assert_eq!(forwarded(reworded).code(), Code::Aborted);
+        assert_eq!(forwarded(Status::aborted("connection reset")).code(), Code::Unknown);
+    }
 }
