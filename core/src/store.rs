@@ -134,6 +134,14 @@ pub enum StoreError {
     /// The store is [sealed](MoveSource::seal); nothing was done.
     #[error("the cluster's state has moved to {0}; set `node.state_store` to that database")]
     Moved(String),
+    /// Only inside a metadata member, whose clients get `Full`: the built-in store has reached its quota.
+    #[doc(hidden)]
+    #[error("no room: {0}")]
+    OverQuota(String),
+    /// Only inside a metadata member: a log entry could not use its patches, and did nothing.
+    #[doc(hidden)]
+    #[error("the batch needs whole values")]
+    NeedsWholeValues,
 }
 
 impl StoreError {

@@ -20,8 +20,7 @@ use crate::{
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
     state::{
-        PackedOp, Patches, StateCommand, StateReader, StateReply, StateResult, is_over_quota,
-        needs_whole_values, read_bytes,
+        PackedOp, Patches, StateCommand, StateReader, StateReply, StateResult, needs_whole_values, read_bytes,
     },
 };
 
@@ -185,7 +184,7 @@ impl Service {
             let command = packed(with_patches(running, ops.clone()).await?);
             patched = Some(propose(running, command).await?);
         }
-        let results = match patched.filter(|results| !needs_whole_values(results)) {
+        let mut results = match patched.filter(|results| !needs_whole_values(results)) {
             Some(results) => results,
             None if level >= COMMIT_LEVEL => {
                 let command = packed(ops.into_iter().map(Into::into).collect());
@@ -193,8 +192,11 @@ impl Service {
             }
             None => propose(running, StateCommand::Batch(ops)).await?,
         };
-        for error in results.iter().filter_map(|result| result.as_ref().err()).filter(|e| is_over_quota(e)) {
-            self.0.quota.note_refusal(error);
+        for error in results.iter_mut().filter_map(|result| result.as_mut().err()) {
+            if let StoreError::OverQuota(why) = error {
+                *error = StoreError::Full(std::mem::take(why));
+                self.0.quota.note_refusal(error);
+            }
         }
         Ok(results)
     }

@@ -213,6 +213,9 @@ enum ResultForm {
     Committed,
     Full(String),
     Moved(String),
+    // Only the member that has proposed an entry reads its reply, so no released build meets these two.
+    OverQuota(String),
+    NeedsWholeValues,
 }
 
 impl From<&StateResult> for ResultForm {
@@ -230,6 +233,8 @@ impl From<&StateResult> for ResultForm {
             }
             Err(StoreError::Full(why)) => Self::Full(why.clone()),
             Err(StoreError::Moved(target)) => Self::Moved(target.clone()),
+            Err(StoreError::OverQuota(why)) => Self::OverQuota(why.clone()),
+            Err(StoreError::NeedsWholeValues) => Self::NeedsWholeValues,
             // Only the reason: the decoded error adds "outcome unknown" again.
             Err(StoreError::Unknown(why)) => Self::Other(why.clone()),
             Err(other) => Self::Other(other.to_string()),
@@ -255,6 +260,8 @@ impl From<ResultForm> for StateResult {
             }
             ResultForm::Full(why) => Err(StoreError::Full(why)),
             ResultForm::Moved(target) => Err(StoreError::Moved(target)),
+            ResultForm::OverQuota(why) => Err(StoreError::OverQuota(why)),
+            ResultForm::NeedsWholeValues => Err(StoreError::NeedsWholeValues),
             ResultForm::Other(why) => Err(StoreError::Unknown(why)),
         }
     }

@@ -17,9 +17,6 @@ use super::{
 };
 use crate::engine::Put;
 
-/// How the text of a refusal by the quota begins.
-const OVER_QUOTA: &str = "the built-in store has reached its quota";
-
 /// So many more compressed bytes never count as growth, if the plain bytes do not grow.
 const TOLERANCE_BYTES: u64 = 512;
 
@@ -28,9 +25,9 @@ pub(super) fn tolerance_bytes(stored_bytes: u64) -> u64 {
     (stored_bytes / 8).max(TOLERANCE_BYTES)
 }
 
-/// Whether the quota has caused this error. A full inbox is `Full` too.
+/// Whether the quota has caused this error.
 pub fn is_over_quota(error: &StoreError) -> bool {
-    matches!(error, StoreError::Full(why) if why.starts_with(OVER_QUOTA))
+    matches!(error, StoreError::OverQuota(_))
 }
 
 /// The changes of one operation.
@@ -152,8 +149,8 @@ impl<'a> Draft<'a> {
             .saturating_add(self.added.stored_bytes)
             .saturating_sub(self.removed.stored_bytes);
         if self.added.exceeds(&self.removed) && stored_bytes > self.quota_bytes {
-            return Err(StoreError::Full(format!(
-                "{OVER_QUOTA} of {} bytes; erase data, give the members more disk, raise `node.state_quota_bytes`, or move to PostgreSQL (docs/operate/full-disk.md)",
+            return Err(StoreError::OverQuota(format!(
+                "the built-in store has reached its quota of {} bytes; erase data, give the members more disk, raise `node.state_quota_bytes`, or move to PostgreSQL (docs/operate/full-disk.md)",
                 self.quota_bytes
             )));
         }

@@ -35,17 +35,15 @@ const SMALLEST_BYTES: usize = 2048;
 const SMALLEST_STORED_BYTES: usize = 256;
 /// What a patch inserts is not compressed. So one of this many saves is whole, at least.
 const LONGEST_PERIOD: usize = 64;
-/// The only result of an entry whose patches could not be used.
-const NEEDS_WHOLE: &str = "the batch needs whole values";
 
 /// Whether these are the results of an entry that did nothing, and must be proposed again without patches.
 pub fn needs_whole_values(results: &[StateResult]) -> bool {
-    matches!(results, [Err(StoreError::Unknown(why))] if why == NEEDS_WHOLE)
+    matches!(results, [Err(StoreError::NeedsWholeValues)])
 }
 
 /// The results that [`needs_whole_values`] recognises.
 pub(super) fn refusal() -> Vec<StateResult> {
-    vec![Err(StoreError::Unknown(NEEDS_WHOLE.into()))]
+    vec![Err(StoreError::NeedsWholeValues)]
 }
 
 impl Patches {

@@ -136,3 +136,14 @@ fn r24_bytes_behind_the_end_are_refused() {
     let reply = replies()[0].encode();
     assert!(StateReply::decode(&[&reply[..], &[0]].concat()).is_err());
 }
+
+#[test]
+fn a_reply_keeps_the_cause_of_a_refusal_whatever_its_text_says() {
+    use crate::state::{is_over_quota, needs_whole_values};
+
+    let decoded = |error| StateReply::decode(&StateReply(vec![Err(error)]).encode()).unwrap().0;
+    assert!(decoded(StoreError::OverQuota("reworded".into()))[0].as_ref().is_err_and(is_over_quota));
+    assert!(!is_over_quota(&StoreError::Full("the built-in store has reached its quota".into())));
+    assert!(needs_whole_values(&decoded(StoreError::NeedsWholeValues)));
+    assert!(!needs_whole_values(&decoded(StoreError::Unknown("the batch needs whole values".into()))));
+}
