@@ -165,9 +165,5 @@ async fn move_some(store: &PostgresStore, types: &[GrainType]) -> Result<MovePro
 
 /// Converts an error. Only an outage is worth a retry.
 fn refusal(error: Error) -> StoreError {
-    if matches!(error, Error::Down(_) | Error::Replica(_)) {
-        error.into()
-    } else {
-        StoreError::Invalid(error.to_string())
-    }
+    if error.is_outage() { error.into() } else { StoreError::Invalid(error.to_string()) }
 }

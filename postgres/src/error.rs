@@ -48,17 +48,20 @@ pub enum Error {
     /// It may work later.
     #[error("PostgreSQL cannot be used now: {0}")]
     Down(String),
+    /// Server, database or role has no room for another connection. It may work later.
+    #[error("PostgreSQL cannot be used now: {0}")]
+    ConnectionLimit(String),
 }
 
 impl Error {
     /// Whether a node should refuse to start. With another cluster's database it starts, so that it can adopt it.
     pub fn is_fatal(&self) -> bool {
-        !matches!(self, Self::Down(_) | Self::DiskFull(_) | Self::OtherCluster(_))
+        !matches!(self, Self::Down(_) | Self::ConnectionLimit(_) | Self::DiskFull(_) | Self::OtherCluster(_))
     }
 
-    /// Whether server, database or role has no room for another connection.
-    pub(crate) fn is_connection_limit(&self) -> bool {
-        matches!(self, Self::Down(text) if text.contains("(SQLSTATE 53300)"))
+    /// Whether no server takes this node's writes now, though one may later.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Down(_) | Self::ConnectionLimit(_) | Self::Replica(_))
     }
 }
 
@@ -161,6 +164,7 @@ impl From<Failure> for Error {
                 "3D000" => Self::Url(format!("{text}; create it, or correct its name")),
                 "42501" => Self::Rights(text),
                 "53100" => Self::DiskFull(text),
+                "53300" => Self::ConnectionLimit(format!("{text} (SQLSTATE {code})")),
                 "3F000" | "42P01" | "42P07" | "42703" | "42883" => Self::Schema(format!(
                     "{text}; restore the schema, or choose an unused one with `schema=`"
                 )),
@@ -187,5 +191,20 @@ impl From<Failure> for StoreError {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self::Unsent(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_connections_is_known_by_its_sqlstate() {
+        let refused =
+            |code: &str, text: &str| Error::from(Failure::Refused { code: code.into(), text: text.into() });
+        let limit = refused("53300", "too many");
+        assert!(matches!(limit, Error::ConnectionLimit(_)) && limit.is_outage() && !limit.is_fatal());
+        assert_eq!(limit.to_string(), "PostgreSQL cannot be used now: too many (SQLSTATE 53300)");
+        assert!(matches!(refused("P0001", "a trigger says (SQLSTATE 53300)"), Error::Down(_)));
     }
 }

@@ -168,7 +168,7 @@ impl Pool {
         loop {
             let permit = self.permits.clone().acquire_owned().await.map_err(|_| PoolError::Closed)?;
             let refusal = match self.connections.get().await {
-                Err(PoolError::Backend(error)) if error.is_connection_limit() && self.size() > 0 => error,
+                Err(PoolError::Backend(error @ Error::ConnectionLimit(_))) if self.size() > 0 => error,
                 result => return result.map(|connection| Checkout { connection, _permit: permit }),
             };
             let mut paused = self.paused.lock();

@@ -110,7 +110,7 @@ impl Watch {
         connection.take_if(|_| matches!(last, Some(Err(_))));
         let found = Box::pin(self.find_link(&mut connection)).await;
         if let Err(error) = &found {
-            connection.take_if(|_| matches!(error, Error::Down(_) | Error::Replica(_)));
+            connection.take_if(|_| error.is_outage());
             if last.and_then(Result::err).as_ref() != Some(error) {
                 tracing::warn!(database = self.settings.name(), %error, "the database cannot be used");
             }
