@@ -15,7 +15,6 @@ const SHOWN: usize = 40;
 const NAMED: usize = 80;
 /// Steps that a message shows of each end of a long path. Texts of errors are cut, and the cause comes last.
 const ENDS: usize = 4;
-const TWICE: &str = "is there twice";
 
 /// What went wrong, and where.
 pub struct Error(Box<Inner>);
@@ -33,7 +32,34 @@ enum Step {
 
 enum Cause {
     Message(String),
-    Missing { field: &'static str, unread: Vec<String> },
+    /// The text of an error that has passed through serde, and whose path is long enough already.
+    Nested {
+        text: String,
+        is_shortened: bool,
+    },
+    Missing {
+        field: &'static str,
+        unread: Vec<String>,
+    },
+    Twice {
+        field: &'static str,
+    },
+}
+
+impl Cause {
+    /// A value that is copied without a type reports the error again at each level. serde passes only its text from one
+    /// level to the next, and that is read only here.
+    fn from_serde(text: String) -> Self {
+        let is_shortened = text.starts_with('…');
+        match is_shortened || (text.starts_with("field ") && text.matches(": field ").count() >= ENDS) {
+            true => Self::Nested { text, is_shortened },
+            false => Self::Message(text),
+        }
+    }
+}
+
+fn twice(field: &str) -> String {
+    format!("field {field} is there twice")
 }
 
 /// A member that a type wants and the text does not have.
@@ -47,7 +73,11 @@ pub struct Missing {
 
 impl Error {
     pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self(Box::new(Inner { path: Vec::new(), what: Cause::Message(what.into()) }))
+        Self::of(Cause::Message(what.into()))
+    }
+
+    fn of(what: Cause) -> Self {
+        Self(Box::new(Inner { path: Vec::new(), what }))
     }
 
     #[cold]
@@ -80,7 +110,10 @@ impl Error {
     #[cold]
     pub(crate) fn read_back(mut self) -> Self {
         self.0.what = Cause::Message(match self.0.what {
-            Cause::Message(what) => format!("would not be read back: {what}"),
+            Cause::Message(what) | Cause::Nested { text: what, .. } => {
+                format!("would not be read back: {what}")
+            }
+            Cause::Twice { field } => format!("would not be read back: {}", twice(field)),
             Cause::Missing { field, .. } => {
                 format!("would not be read back: {field} is not written; give it #[serde(default)]")
             }
@@ -90,14 +123,14 @@ impl Error {
 
     /// Whether a field has two members.
     pub(crate) fn is_twice(&self) -> bool {
-        matches!(&self.0.what, Cause::Message(what) if what.ends_with(TWICE))
+        matches!(self.0.what, Cause::Twice { .. })
     }
 
     /// The missing member, if that is what is wrong.
     pub fn missing(&self) -> Option<Missing> {
         match &self.0.what {
             Cause::Missing { field, unread } => Some(Missing { field, unread: unread.clone() }),
-            Cause::Message(_) => None,
+            Cause::Message(_) | Cause::Nested { .. } | Cause::Twice { .. } => None,
         }
     }
 
@@ -132,14 +165,11 @@ impl Display for Error {
         let path = self.short_path();
         match &self.0.what {
             Cause::Message(what) if path.is_empty() => f.write_str(what),
-            // A value that is copied without a type reports the error again at each level.
-            Cause::Message(what) if what.starts_with('…') => f.write_str(what),
-            Cause::Message(what)
-                if what.starts_with("field ") && what.matches(": field ").count() >= ENDS =>
-            {
-                write!(f, "… {what}")
-            }
             Cause::Message(what) => write!(f, "field {path}: {what}"),
+            Cause::Nested { text, is_shortened } if *is_shortened || path.is_empty() => f.write_str(text),
+            Cause::Nested { text, .. } => write!(f, "… {text}"),
+            Cause::Twice { field } if path.is_empty() => f.write_str(&twice(field)),
+            Cause::Twice { field } => write!(f, "field {path}: {}", twice(field)),
             Cause::Missing { field, .. } if path.is_empty() => write!(f, "field {field} is missing"),
             Cause::Missing { field, .. } => write!(f, "field {path}.{field} is missing"),
         }
@@ -154,13 +184,13 @@ impl std::error::Error for Error {}
 
 impl ser::Error for Error {
     fn custom<T: Display>(what: T) -> Self {
-        Self::new(what.to_string())
+        Self::of(Cause::from_serde(what.to_string()))
     }
 }
 
 impl de::Error for Error {
     fn custom<T: Display>(what: T) -> Self {
-        Self::new(what.to_string())
+        Self::of(Cause::from_serde(what.to_string()))
     }
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
         crate::json::mismatch::record(&found, expected);
@@ -183,11 +213,10 @@ impl de::Error for Error {
         Self::new(format!("unknown field {}; known: {}", text(found), list(known)))
     }
     fn missing_field(field: &'static str) -> Self {
-        let what = Cause::Missing { field, unread: Vec::new() };
-        Self(Box::new(Inner { path: Vec::new(), what }))
+        Self::of(Cause::Missing { field, unread: Vec::new() })
     }
     fn duplicate_field(field: &'static str) -> Self {
-        Self::new(format!("field {field} {TWICE}"))
+        Self::of(Cause::Twice { field })
     }
 }
 
@@ -259,5 +288,20 @@ fn shown(found: &Unexpected<'_>) -> String {
         Unexpected::Seq => "a list".into(),
         Unexpected::Map => "an object".into(),
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::Error as _;
+
+    use super::*;
+
+    #[test]
+    fn only_a_duplicate_field_is_there_twice() {
+        let duplicate = Error::duplicate_field("gold").in_member("hero");
+        assert!(duplicate.is_twice());
+        assert_eq!(duplicate.to_string(), "field hero: field gold is there twice");
+        assert!(!Error::custom("this hero is there twice").is_twice());
     }
 }
