@@ -77,11 +77,15 @@ fn path() -> Option<PathBuf> {
 /// What is wrong where, without what stands there: somebody may have written a token into it.
 fn said(text: &str, e: &toml::de::Error) -> String {
     let before = text.get(..e.span().map_or(0, |span| span.start)).unwrap_or("");
-    let what = match e.message().split_once(", expected ") {
-        Some((found, wanted)) if found.contains(['"', '`']) => format!("wants {wanted}"),
-        _ => e.message().to_owned(),
-    };
+    let what =
+        wanted_instead_of_quote(e).map_or_else(|| e.message().to_owned(), |wanted| format!("wants {wanted}"));
     format!("line {}: {what}", before.matches('\n').count() + 1)
+}
+
+/// What was expected, if the error quotes the file. The crate `toml` gives only serde's text, which is read only here.
+fn wanted_instead_of_quote(e: &toml::de::Error) -> Option<&str> {
+    let (found, wanted) = e.message().split_once(", expected ")?;
+    found.contains(['"', '`']).then_some(wanted)
 }
 
 impl File {

@@ -113,7 +113,9 @@ impl JsonBatch {
     pub fn typed<T: RowValue>(self) -> Result<Batch<T>, PlatformError> {
         let Self { topic, partition, missed, next, messages } = self;
         let typed = messages.into_iter().map(|JsonMessage { offset, at_ms, key, json }| {
-            let unfit = |why| bad(format!("{}{}: {why}", unfit(&topic, partition, offset), type_name::<T>()));
+            let unfit = |why| {
+                bad(format!("{}{}: {why}", unreadable_mark(&topic, partition, offset), type_name::<T>()))
+            };
             Ok(Message {
                 offset,
                 at_ms,
@@ -140,8 +142,9 @@ pub(crate) fn arguments(parameter: &str, batch: &JsonBatch) -> Result<Bytes, Err
     millet_codec::calls::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
 }
 
-/// Begins the error for a message that does not fit its type. Parked batches store it, so it must not change.
-pub(crate) fn unfit(topic: &str, partition: u32, offset: u64) -> String {
+/// Begins the error for a message that does not fit its type. It is a stored format, and frozen: the error passes through
+/// serde as a text, and a parked batch stores nothing else of it.
+pub(crate) fn unreadable_mark(topic: &str, partition: u32, offset: u64) -> String {
     format!("message {offset} of {topic}:{partition} is no ")
 }
 

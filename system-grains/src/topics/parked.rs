@@ -9,7 +9,7 @@ use millet_runtime::commit::inbox::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::topics::{
-    batch::{JsonBatch, JsonMessage, arguments, unfit},
+    batch::{JsonBatch, JsonMessage, arguments, unreadable_mark},
     registry::Registry,
 };
 
@@ -52,14 +52,25 @@ fn decode(sent: &Message) -> Option<(String, JsonBatch)> {
     millet_codec::calls::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
 }
 
-/// The message that the subscriber's build could not read. Released builds store only the error's text.
+/// The message that the subscriber's build could not read. This is the one place that reads a parked
+/// error's text, which is all that any build stores of it.
 fn unread_offset(sent: &Message, batch: &JsonBatch) -> Option<u64> {
     let (why, mut offsets) =
         (&sent.parked.as_ref()?.why, batch.messages.iter().map(|message| message.offset));
-    offsets.find(|offset| why.contains(&unfit(&batch.topic, batch.partition, *offset)))
+    offsets.find(|offset| why.contains(&unreadable_mark(&batch.topic, batch.partition, *offset)))
 }
 
 fn unreadable<'a>(registry: &Registry, batch: &'a JsonBatch) -> impl Iterator<Item = &'a JsonMessage> {
     let can_read = registry.find(&batch.topic).map(|topic| topic.declaration.can_read);
     batch.messages.iter().filter(move |message| can_read.is_some_and(|can_read| !can_read(&message.json)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_of_an_unreadable_message_is_what_released_builds_have_stored() {
+        assert_eq!(unreadable_mark("trades", 3, 17), "message 17 of trades:3 is no ");
+    }
 }

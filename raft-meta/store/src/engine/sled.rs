@@ -316,6 +316,8 @@ impl SledEngine {
     }
 }
 
+/// Whether another handle holds the lock of the files. sled reports that as an I/O error of the kind `Other`, so only its
+/// text tells, and that is read only here.
 fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(e) if e.to_string().starts_with("could not acquire lock"))
 }
