@@ -54,7 +54,7 @@ impl Fault {
         Self::decide(error.kind(), error.causes().fault)
     }
 
-    /// As [`Self::of_error`], for a caller that has only the kind. It reads the ending that [`Self::named_in`] writes.
+    /// What a released node decides, which has only the kind. It reads the ending that [`Self::named_in`] writes.
     pub fn of(kind: &ErrorKind) -> Self {
         Self::decide(kind, released::causes(kind).fault)
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::{
     GrainId, GrainType, Grant, NodeId, SessionId,
-    causes::{Causes, Condition, released},
+    causes::{Causes, Condition},
 };
 
 /// Whether the turn that a failed call asked for ran.
@@ -278,12 +278,12 @@ pub fn beginning(text: &str, bytes: usize) -> &str {
 
 /// A failed call, as the platform reports it: what, and which grain (the innermost that failed).
 #[derive(Clone, Eq)]
-pub struct PlatformError(Box<(ErrorKind, Option<GrainId>, Option<Causes>)>);
+pub struct PlatformError(Box<(ErrorKind, Option<GrainId>, Causes)>);
 
 impl PlatformError {
     /// An error that names no grain yet.
     pub fn new(kind: ErrorKind) -> Self {
-        Self(Box::new((kind, None, None)))
+        Self(Box::new((kind, None, Causes::default())))
     }
 
     /// Names the grain, unless a more inner one is already named.
@@ -314,16 +314,9 @@ impl PlatformError {
     }
 
     /// Why it has failed, beyond its kind.
-    ///
-    /// An `Unknown` that states no causes is read as a released node's, because the runtime rebuilds one from its text
-    /// when a turn of stored work passes it on.
     #[doc(hidden)]
     pub fn causes(&self) -> Causes {
-        match (self.0.2, self.kind()) {
-            (Some(stated), _) => stated,
-            (None, kind @ ErrorKind::Unknown { .. }) => released::causes(kind),
-            (None, _) => Causes::default(),
-        }
+        self.0.2
     }
 
     /// Whether this condition has caused it.
@@ -336,7 +329,7 @@ impl PlatformError {
     #[doc(hidden)]
     #[must_use]
     pub fn with_causes(mut self, causes: Causes) -> Self {
-        self.0.2 = Some(causes);
+        self.0.2 = causes;
         self
     }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use millet_commit::{Cause, Try, rules::fault::Fault};
-use millet_core::{Chain, ErrorKind, Frame};
+use millet_core::{Chain, ErrorKind, Frame, PlatformError};
 use parking_lot::Mutex;
 
 use super::{Activation, Lease};
@@ -142,8 +142,8 @@ impl AnyCtx {
     }
 
     /// Notes whose fault it is if the turn fails with this error (T16).
-    pub(crate) fn note_fault(&self, error: &ErrorKind) {
-        self.running().inspect(|running| running.note(Fault::of(error)));
+    pub(crate) fn note_fault(&self, error: &PlatformError) {
+        self.running().inspect(|running| running.note(Fault::of_error(error)));
     }
 
     /// Whether this turn is the call of a reminder, whose context holds nothing else.

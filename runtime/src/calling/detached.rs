@@ -64,7 +64,7 @@ impl Detached {
         let context = retry.map(|retry| with_entry(&context, &retry)).unwrap_or(context);
         let outcome = self.call_as(request, to, args, context, within).await;
         if let Err(CallError::Platform(error)) = &outcome {
-            running.note(Fault::of(error.kind()));
+            running.note(Fault::of_error(error));
         }
         outcome
     }

@@ -139,7 +139,7 @@ impl Origin {
 
     /// Notes whose fault it is if the turn fails with this error (T16).
     pub(crate) fn note_fault(&self, error: &PlatformError) {
-        self.running().inspect(|running| running.note(Fault::of(error.kind())));
+        self.running().inspect(|running| running.note(Fault::of_error(error)));
     }
 
     /// Notes a call that the platform has failed. In a transaction, no such error can be ignored (T5).

@@ -6,8 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Outcome, PlatformError, Ran,
-    retries::{Tries, is_result_too_large},
+    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Outcome, PlatformError, Ran, causes::Condition,
+    retries::Tries,
 };
 
 use super::origin::Origin;
@@ -53,7 +53,7 @@ pub(super) fn call<'a>(
             }
             is_retry = true;
         };
-        if last.ran() == Ran::Yes || is_result_too_large(last.kind()) {
+        if last.ran() == Ran::Yes || last.has_condition(Condition::ResultTooLarge) {
             deps.retries.lock().close_breaker(&callee);
         } else if envelope.deadline.since(began) >= SHORTEST_COUNTED
             && is_unanswered(&last, &envelope.target)

@@ -217,9 +217,9 @@ impl AnyCtx {
                         tokio::time::sleep(ID_PAUSE).await;
                     }
                     Err(why) => {
-                        let error = ErrorKind::Unavailable { what: why.to_string() };
+                        let error = ErrorKind::Unavailable { what: why.to_string() }.into();
                         self.note_fault(&error);
-                        return Err(error.into());
+                        return Err(error);
                     }
                 }
             }

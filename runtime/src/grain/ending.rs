@@ -11,7 +11,7 @@ use millet_commit::fields::Owner as _;
 use millet_commit::{Cause, Commits};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, PlatformError,
-    Sender, passed,
+    Sender, causes::Causes, passed,
 };
 
 use crate::{
@@ -119,8 +119,9 @@ impl AnyCtx {
         let heard = passed::as_heard(error, &self.act.id(), is_dirty || self.has_acted());
         match (heard.kind(), self.running().filter(|running| running.is_of_stored_work())) {
             (ErrorKind::Unknown { why }, Some(running)) if self.lent_for != Some(Cause::Message) => {
-                let error =
-                    PlatformError::new(ErrorKind::Unknown { why: running.fault().named_in(why.clone()) });
+                let fault = running.fault();
+                let error = PlatformError::new(ErrorKind::Unknown { why: fault.named_in(why.clone()) })
+                    .with_causes(Causes::new(Some(fault), heard.causes().condition));
                 error.at(heard.grain().unwrap_or(&self.act.id()))
             }
             _ => heard,

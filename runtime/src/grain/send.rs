@@ -166,8 +166,9 @@ impl AnyCtx {
 
     fn refused(&self, why: ErrorKind) -> PlatformError {
         self.note_failed_send();
-        self.note_fault(&why);
-        why.into()
+        let error = why.into();
+        self.note_fault(&error);
+        error
     }
 
     fn message(&self, method: &str, args: Bytes) -> Message {
