@@ -1,6 +1,9 @@
 //! How tests and tools start other programs: [`said`] runs one to its end, and a [`Process`] runs beside the caller.
+//! Clusters on this machine get their ports and folders from a [`Layout`], and a [`Node`] runs each of their processes.
 //! It has no dependencies, so that `cargo xtask` builds in seconds.
 
+mod layout;
+mod node;
 mod pipe;
 
 use std::{
@@ -9,6 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+pub use layout::{Layout, free_ports};
+pub use node::Node;
 use pipe::Pipe;
 
 /// Between two looks at whether a process has ended.
@@ -30,6 +35,11 @@ pub fn fed(command: &mut Command, input: &str) -> io::Result<String> {
 /// Runs a command that prints where the caller does, and says whether it succeeded.
 pub fn succeeds(command: &mut Command) -> io::Result<bool> {
     Ok(Process::start(command)?.child.wait()?.success())
+}
+
+/// Sends a signal by its name, such as `STOP`. It uses the shell's `kill`, because slim images have no such program.
+pub fn signal(pid: u32, name: &str) -> io::Result<()> {
+    said(Command::new("sh").args(["-c", r#"kill -s "$0" "$1""#, name, &pid.to_string()])).map(drop)
 }
 
 /// Pipes both outputs of a command, and gives it no input.
@@ -138,7 +148,7 @@ impl Drop for Process {
 mod tests {
     use super::*;
 
-    fn sh(script: &str) -> Command {
+    pub(crate) fn sh(script: &str) -> Command {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
         command
