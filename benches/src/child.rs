@@ -1,6 +1,6 @@
 //! Other processes of a row: this same program, started again with another task. A child says one line when
 //! it is ready, one for each thing it is told to do, and ends when its standard input does, so that none
-//! outlives the run.
+//! outlives the run. [`Nodes`] are children that form one cluster.
 
 use std::{
     io::Write,
@@ -9,7 +9,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use millet_testkit::process::Process;
+use millet_testkit::process::{Layout, Process};
+use tempfile::TempDir;
 
 /// Names and values of environment variables.
 pub type Variables = &'static [(&'static str, &'static str)];
@@ -66,6 +67,12 @@ impl Child {
         Ok(words.collect())
     }
 
+    /// Tells it to do something, and returns its answer without spaces.
+    pub fn ask(&mut self, what: &str) -> Result<String> {
+        self.tell(what)?;
+        Ok(self.hears()?.concat())
+    }
+
     /// `kill -9`.
     pub fn kill(&mut self) {
         self.process.kill();
@@ -74,6 +81,42 @@ impl Child {
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()
+    }
+}
+
+/// Starts the node at a position, given its data directory.
+type Spawn = dyn Fn(&Layout, usize, &str) -> Result<Child> + Send + Sync;
+
+/// The node processes of one cluster, and the folder of their data, which goes with them.
+pub struct Nodes {
+    pub children: Vec<Child>,
+    pub layout: Layout,
+    spawn: Box<Spawn>,
+    pub folder: TempDir,
+}
+
+impl Nodes {
+    /// Chooses ports and folders for so many nodes. None runs yet.
+    pub fn plan(
+        count: usize,
+        spawn: impl Fn(&Layout, usize, &str) -> Result<Child> + Send + Sync + 'static,
+    ) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let layout = Layout::new(folder.path(), count)?;
+        Ok(Self { children: Vec::new(), layout, spawn: Box::new(spawn), folder })
+    }
+
+    /// Starts the node at this position. The caller waits until it is ready.
+    pub fn spawn(&self, n: usize) -> Result<Child> {
+        (self.spawn)(&self.layout, n, &self.layout.dir(n).display().to_string())
+    }
+
+    /// Kills the nodes that run, starts all, and waits until they are ready.
+    pub fn start_all(&mut self) -> Result<()> {
+        self.children.clear();
+        let spawned = (0..self.layout.peers.len()).map(|n| self.spawn(n)).collect::<Result<Vec<_>>>()?;
+        self.children = spawned.into_iter().map(Child::ready).collect::<Result<_>>()?;
+        Ok(())
     }
 }
 

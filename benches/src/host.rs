@@ -2,10 +2,8 @@
 //! keep metadata and state on disk, every write synced.
 
 use std::{
-    net::TcpListener,
     ops::Range,
     path::{Path, PathBuf},
-    process::Command,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -13,12 +11,11 @@ use std::{
 use anyhow::{Context, Error, Result, bail};
 use millet::{Node, NodeBuilder, config::Config};
 use millet_runtime::commit::Counter;
-use millet_testkit::process::said;
+use millet_testkit::process::free_ports;
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
 
 use crate::{
-    child::{self, Child, Variables},
+    child::{self, Child, Nodes, Variables},
     counter::Count,
     drive,
     echo::Echoing,
@@ -221,28 +218,19 @@ impl MemberStatus {
 
 /// Member processes of one cluster, with their folders.
 pub struct Members {
-    children: Vec<Child>,
-    addresses: Vec<String>,
-    folder: TempDir,
+    nodes: Nodes,
     /// The setting `node.state_store`.
     store: String,
-    variables: Variables,
 }
 
 impl Members {
     /// One that needs no other.
     pub fn one() -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let dir = folder.path().join("m0").display().to_string();
-        let child = Child::start(&["child", NODE, &dir, "127.0.0.1:0", "", "first", ""])?;
-        let address = child.said.first().context("it says its address")?.clone();
-        Ok(Self {
-            children: vec![child],
-            addresses: vec![address],
-            folder,
-            store: String::new(),
-            variables: &[],
-        })
+        let spawn = |_: &_, _, dir: &str| Child::spawn(&["child", NODE, dir, "127.0.0.1:0", "", "first", ""]);
+        let mut nodes = Nodes::plan(1, spawn)?;
+        nodes.start_all()?;
+        nodes.layout.peers[0] = nodes.children[0].said.first().context("it says its address")?.clone();
+        Ok(Self { nodes, store: String::new() })
     }
 
     /// Three, each with a disk folder of its own.
@@ -257,130 +245,102 @@ impl Members {
 
     /// As [`three_on`](Self::three_on), with variables that [`settings`] reads.
     pub fn three_with(store: &str, variables: Variables) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let addresses = free_ports(3)?;
-        let all = addresses.join(",");
-        let mut children = Vec::new();
-        for (n, address) in addresses.iter().enumerate() {
-            let dir = folder.path().join(format!("m{n}")).display().to_string();
-            let first = if n == 0 { "first" } else { "other" };
-            children.push(Child::spawn_with(&["child", NODE, &dir, address, &all, first, store], variables)?);
-        }
-        let children = children.into_iter().map(Child::ready).collect::<Result<_>>()?;
-        Ok(Self { children, addresses, folder, store: store.into(), variables })
+        let url = store.to_owned();
+        let mut nodes = Nodes::plan(3, move |layout, n, dir| {
+            let (peers, first) = (&layout.peers, if n == 0 { "first" } else { "other" });
+            Child::spawn_with(&["child", NODE, dir, &peers[n], &peers.join(","), first, &url], variables)
+        })?;
+        nodes.start_all()?;
+        Ok(Self { nodes, store: store.into() })
     }
 
     /// A node that joins them and only hosts grains or only calls.
     pub fn worker(&self, name: &str) -> NodeBuilder {
-        joining(&self.folder.path().join(name), &self.addresses, &self.store)
+        joining(&self.nodes.folder.path().join(name), &self.nodes.layout.peers, &self.store)
     }
 
     /// The same in a process of its own, with leased counters; perhaps under a launcher.
     pub fn worker_process(&self, name: &str, launcher: bool) -> Result<Child> {
-        let dir = self.folder.path().join(name).display().to_string();
-        let members = self.addresses.join(",");
-        let start: &[&str] = if launcher { &["child", LAUNCH] } else { &["child"] };
-        Child::start(&[start, &[WORKER, &dir, &members]].concat())
+        self.join(if launcher { &[LAUNCH, WORKER] } else { &[WORKER] }, name, &[])?.ready()
     }
 
     /// A node of the sweeps' grains, in a process of its own; it is ready when it says so.
     pub fn host_process(&self, name: &str) -> Result<Child> {
-        let dir = self.folder.path().join(name).display().to_string();
-        Child::spawn(&["child", HOST, &dir, &self.addresses.join(",")])
+        self.join(&[HOST], name, &[])
     }
 
     /// A ready node of accounts, in a process of its own.
     pub fn accounts_process(&self, name: &str) -> Result<Child> {
-        let dir = self.folder.path().join(name).display().to_string();
-        Child::start(&["child", ACCOUNTS, &dir, &self.addresses.join(",")])
+        self.join(&[ACCOUNTS], name, &[])?.ready()
     }
 
     /// A ready node of leaderboards, in a process of its own.
     pub fn boards_process(&self, name: &str) -> Result<Child> {
-        let dir = self.folder.path().join(name).display().to_string();
-        Child::start(&["child", BOARDS, &dir, &self.addresses.join(","), &self.store])
+        self.join(&[BOARDS], name, &[&self.store])?.ready()
+    }
+
+    /// Starts a child with the words `TASK FOLDER MEMBERS REST`.
+    fn join(&self, task: &[&str], name: &str, rest: &[&str]) -> Result<Child> {
+        let dir = self.nodes.folder.path().join(name).display().to_string();
+        Child::spawn(&[&["child"], task, &[&dir, &self.nodes.layout.peers.join(",")], rest].concat())
     }
 
     /// How often they have synced their logs, together.
     pub fn syncs(&mut self) -> Result<u64> {
-        let syncs = |child: &mut Child| {
-            child.tell("syncs")?;
-            Ok(child.hears()?.first().context("it says a number")?.parse::<u64>()?)
-        };
-        self.children.iter_mut().map(syncs).sum()
+        self.nodes.children.iter_mut().map(|child| Ok(child.ask("syncs")?.parse::<u64>()?)).sum()
     }
 
     /// Asks a running member for its status.
     pub fn status(&mut self, member: usize) -> Result<MemberStatus> {
-        let child = &mut self.children[member];
-        child.tell("status")?;
-        Ok(serde_json::from_str(&child.hears()?.concat())?)
+        Ok(serde_json::from_str(&self.nodes.children[member].ask("status")?)?)
     }
 
     /// Lets the last member leave in order, and waits for that.
     pub fn stop_last(&mut self) -> Result<()> {
-        let mut child = self.children.pop().context("a member")?;
-        child.tell("leave")?;
-        child.hears().map(drop)
+        self.nodes.children.pop().context("a member")?.ask("leave").map(drop)
     }
 
     /// Kills the member with this peer address, for good.
     pub fn kill(&mut self, address: &str) -> Result<()> {
-        let member = self.addresses.iter().position(|own| own == address);
-        self.children[member.with_context(|| format!("{address} is no member"))?].kill();
+        let member = self.nodes.layout.peers.iter().position(|own| own == address);
+        self.nodes.children[member.with_context(|| format!("{address} is no member"))?].kill();
         Ok(())
     }
 
     /// Kills the last member.
     pub fn kill_last(&mut self) {
-        self.children.pop();
+        self.nodes.children.pop();
     }
 
     /// Starts the member that has ended again, or else a fresh one. `meanwhile` gets its address while it gets ready.
     pub fn start_next(&mut self, meanwhile: impl FnOnce(&str) -> Result<()>) -> Result<()> {
-        let n = self.children.len();
-        if n == self.addresses.len() {
-            self.addresses.extend(free_ports(1)?);
+        let n = self.nodes.children.len();
+        if n == self.nodes.layout.peers.len() {
+            self.nodes.layout.peers.extend(free_ports(1)?);
         }
-        let (dir, address) = (self.dir(n).display().to_string(), &self.addresses[n]);
-        let child = Child::spawn_with(
-            &["child", NODE, &dir, address, &self.addresses.join(","), "other", &self.store],
-            self.variables,
-        )?;
-        meanwhile(address)?;
-        self.children.push(child.ready()?);
+        let child = self.nodes.spawn(n)?;
+        meanwhile(&self.nodes.layout.peers[n])?;
+        self.nodes.children.push(child.ready()?);
         Ok(())
     }
 
     /// A member's data directory.
     pub fn dir(&self, member: usize) -> PathBuf {
-        self.folder.path().join(format!("m{member}"))
+        self.nodes.layout.dir(member)
     }
 
     /// The first member's peer address.
     pub fn address(&self) -> &str {
-        &self.addresses[0]
+        &self.nodes.layout.peers[0]
     }
 
     /// The cluster's id.
     pub fn cluster(&self) -> String {
-        self.children[0].said[1].clone()
+        self.nodes.children[0].said[1].clone()
     }
 
     /// Their process ids.
     pub fn pids(&self) -> Vec<u32> {
-        self.children.iter().map(Child::pid).collect()
+        self.nodes.children.iter().map(Child::pid).collect()
     }
-}
-
-/// Sends a signal, by its name.
-pub fn signal(pid: u32, name: &str) -> Result<()> {
-    said(Command::new("kill").args([&format!("-{name}"), &pid.to_string()]))?;
-    Ok(())
-}
-
-/// Ports that were free a moment ago.
-pub fn free_ports(count: usize) -> Result<Vec<String>> {
-    let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
 }

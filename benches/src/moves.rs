@@ -24,7 +24,10 @@ use millet::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{child, child::Child, drive, host};
+use crate::{
+    child::{self, Child, Nodes},
+    drive, host,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The default of a call between grains.
@@ -129,46 +132,11 @@ async fn give_away(node: &Node, grains: u64, peer: &str) -> Result<usize> {
     Ok(all.buffer_unordered(256).collect::<Vec<_>>().await.into_iter().filter(|moved| *moved).count())
 }
 
-struct Nodes {
-    children: Vec<Child>,
-    /// Three for other nodes, then three for callers.
-    ports: Vec<String>,
-    folder: tempfile::TempDir,
-}
-
-impl Nodes {
-    fn start() -> Result<Self> {
-        let mut nodes =
-            Self { children: Vec::new(), ports: host::free_ports(6)?, folder: tempfile::tempdir()? };
-        let spawned = (0..3).map(|n| nodes.spawn(n)).collect::<Result<Vec<_>>>()?;
-        nodes.children = spawned.into_iter().map(Child::ready).collect::<Result<_>>()?;
-        Ok(nodes)
-    }
-
-    fn spawn(&self, n: usize) -> Result<Child> {
-        let dir = self.folder.path().join(n.to_string()).display().to_string();
-        Child::spawn(&[
-            "child",
-            "moves",
-            &dir,
-            &self.ports[n],
-            &self.ports[3 + n],
-            &self.ports[..3].join(","),
-        ])
-    }
-
-    fn ask(&mut self, n: usize, what: &str) -> Result<String> {
-        self.children[n].tell(what)?;
-        self.children[n].hears()?.pop().context("its answer")
-    }
-
-    fn restart(&mut self, n: usize) -> Result<()> {
-        ensure!(self.ask(n, "leave")? == "true", "node {n} has not closed its session");
-        drop(self.children.remove(n));
-        let child = self.spawn(n)?.ready()?;
-        self.children.insert(n, child);
-        Ok(())
-    }
+fn restart_node(nodes: &mut Nodes, n: usize) -> Result<()> {
+    ensure!(nodes.children[n].ask("leave")? == "true", "node {n} has not closed its session");
+    nodes.children[n].kill();
+    nodes.children[n] = nodes.spawn(n)?.ready()?;
+    Ok(())
 }
 
 /// The callers, one for each grain.
@@ -220,9 +188,12 @@ fn under_load(
     grains: u64,
     act: impl FnOnce(&mut Nodes, &Load) -> Result<Value> + Send + 'static,
 ) -> Result<Value> {
-    let mut nodes = Nodes::start()?;
+    let mut nodes = Nodes::plan(3, |layout, n, dir| {
+        Child::spawn(&["child", "moves", dir, &layout.peers[n], &layout.apis[n], &layout.peers.join(",")])
+    })?;
+    nodes.start_all()?;
     drive::in_pool(async move {
-        let client = Client::connect(&nodes.ports[3..])?;
+        let client = Client::connect(&nodes.layout.apis)?;
         let load = Arc::new(Load { begun: (0..grains).map(|_| 0.into()).collect(), stops: false.into() });
         for chimes in
             join_all((0..grains).map(|key| client.call::<tally::Chimes>(key, tally::ChimesArgs {}, DEADLINE)))
@@ -281,7 +252,7 @@ pub fn migrate(grains: u64) -> Result<Value> {
         let (start, mut moves) = (Instant::now(), 0);
         for n in [0, 1, 2, 0] {
             load.until_next_calls()?;
-            moves += nodes.ask(n, &format!("migrate {grains}"))?.parse::<u64>()?;
+            moves += nodes.children[n].ask(&format!("migrate {grains}"))?.parse::<u64>()?;
         }
         ensure!(moves >= 2 * grains, "only {moves} moves of {grains} grains");
         Ok(json!({ "moves": moves, "seconds": start.elapsed().as_secs_f64() }))
@@ -292,7 +263,7 @@ pub fn migrate(grains: u64) -> Result<Value> {
 pub fn restart(rounds: usize) -> Result<Value> {
     under_load(RESTARTED_GRAINS, move |nodes, _| {
         let start = Instant::now();
-        (0..3 * rounds).try_for_each(|n| nodes.restart(n % 3))?;
+        (0..3 * rounds).try_for_each(|n| restart_node(nodes, n % 3))?;
         Ok(json!({ "restarts": 3 * rounds, "seconds": start.elapsed().as_secs_f64() }))
     })
 }

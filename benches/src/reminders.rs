@@ -15,7 +15,10 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use millet::{prelude::*, reminders::Schedule};
 use serde_json::{Value, json};
 
-use crate::{child, child::Child, drive, host, memory};
+use crate::{
+    child::{self, Child, Nodes},
+    drive, host, memory,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -126,16 +129,13 @@ async fn each<F: Future<Output = bool> + Send>(
     stream::iter(0..count).map(Ok).try_for_each_concurrent(256, patiently).await
 }
 
-struct Tower {
-    nodes: Vec<Child>,
-    peers: Vec<String>,
-    folder: tempfile::TempDir,
-}
+struct Tower(Nodes);
 
 impl Tower {
     fn start() -> Result<Self> {
-        let mut members =
-            Self { nodes: Vec::new(), peers: host::free_ports(3)?, folder: tempfile::tempdir()? };
+        let mut members = Self(Nodes::plan(3, |layout, n, dir| {
+            Child::spawn(&["child", "reminders", dir, &layout.peers[n], &layout.peers.join(",")])
+        })?);
         members.restart()?;
         Ok(members)
     }
@@ -143,31 +143,24 @@ impl Tower {
     /// Kills all and starts them again. Returns the time until grains of all shards answer.
     fn restart(&mut self) -> Result<Duration> {
         let start = Instant::now();
-        self.nodes.clear();
-        let spawn = |(n, peer): (usize, &String)| {
-            let dir = self.folder.path().join(n.to_string()).display().to_string();
-            Child::spawn(&["child", "reminders", &dir, peer, &self.peers.join(",")])
-        };
-        let nodes = self.peers.iter().enumerate().map(spawn).collect::<Result<Vec<_>>>()?;
-        self.nodes = nodes.into_iter().map(Child::ready).collect::<Result<_>>()?;
+        self.0.start_all()?;
         self.ask(0, "ping")?;
         Ok(start.elapsed())
     }
 
     /// Returns the node's resident bytes when it has done it.
     fn ask(&mut self, node: usize, what: &str) -> Result<i64> {
-        self.nodes[node].tell(what)?;
-        Ok(self.nodes[node].hears()?.first().context("its memory")?.parse()?)
+        Ok(self.0.children[node].ask(what)?.parse()?)
     }
 
     fn memory(&mut self) -> Result<i64> {
-        (0..self.nodes.len()).map(|node| self.ask(node, "memory")).sum()
+        (0..self.0.children.len()).map(|node| self.ask(node, "memory")).sum()
     }
 
     /// Every call so far: the bell, and by how many milliseconds it was late.
     fn calls(&self) -> Result<Vec<(u64, i64)>> {
-        let read = |n: usize| fs::read_to_string(self.folder.path().join(format!("{n}.calls")));
-        let text = (0..self.nodes.len()).map(read).collect::<Result<String, _>>()?;
+        let read = |n: usize| fs::read_to_string(self.0.layout.dir(n).with_extension("calls"));
+        let text = (0..self.0.children.len()).map(read).collect::<Result<String, _>>()?;
         let call = |line: &str| {
             line.split_once(' ').and_then(|(key, late)| Some((key.parse().ok()?, late.parse().ok()?)))
         };

@@ -9,6 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use millet::prelude::*;
+use millet_testkit::process::free_ports;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -104,7 +105,7 @@ pub fn run(words: &[&str]) -> Result<Value> {
         (SystemTime::now() + Duration::from_secs(after_s), Duration::from_secs(spread_s));
     let run = Arc::new(Run { count, grains, first_due, spread, arrivals });
     let folder = tempfile::tempdir()?;
-    let config = host::settings(&folder.path().join("data"), &host::free_ports(1)?[0], &[]);
+    let config = host::settings(&folder.path().join("data"), &free_ports(1)?[0], &[]);
     with_node(Node::builder().config(config).resource(run.clone()).grain::<Alarm>(), move |node| async move {
         let (storing, delivering) = (store(&node, &run).await?, deliver(&run).await?);
         let (lost, doubled) = audit(&node, &run).await?;

@@ -9,9 +9,10 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use millet_testkit::process::free_ports;
 
 use super::{Kind, PATIENCE, Setup, Task, Work, client::VIEW, scene::Scene};
-use crate::{child::Child, floors::nats, host::free_ports};
+use crate::{child::Child, floors::nats};
 
 /// Exists after `npm ci` in `benches/peers/edge`.
 pub const PACKAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/peers/edge/node_modules/.package-lock.json");

@@ -6,12 +6,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use millet_testkit::process::Process;
+use millet_testkit::process::{Process, free_ports};
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 use self::wire::{PutRequest, StatusRequest, kv_client::KvClient, maintenance_client::MaintenanceClient};
-use crate::{drive::Target, host::free_ports};
+use crate::drive::Target;
 
 mod wire {
     #![allow(clippy::all, clippy::pedantic, missing_docs, reason = "generated")]

@@ -10,10 +10,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use millet_testkit::process::Process;
+use millet_testkit::process::{Process, free_ports};
 use tempfile::TempDir;
-
-use crate::host::free_ports;
 
 /// Exists after `npm ci` in `benches/peers/restate`.
 pub const PROGRAM: &str =

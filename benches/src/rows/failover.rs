@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use millet_testkit::process::signal;
 use tokio::task::JoinSet;
 
 use crate::{
     drive::Target,
-    host::{Members, signal},
+    host::Members,
     node::with_node,
     row::{Figures, Goal, Row, Side, Size},
     stored::{Leased, LeasedCounters},

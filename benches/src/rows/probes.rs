@@ -10,11 +10,12 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use millet::prelude::*;
+use millet_testkit::process::signal;
 use tokio::task::JoinSet;
 
 use crate::{
     drive,
-    host::{Members, signal},
+    host::Members,
     node::with_node,
     row::{Figures, Goal, Row, Side, Size},
     stored::{Leased, LeasedCounters},

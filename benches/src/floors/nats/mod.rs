@@ -8,12 +8,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use millet_testkit::process::Process;
+use millet_testkit::process::{Process, free_ports};
 use serde_json::json;
 use tempfile::TempDir;
 
 use self::connection::Connection;
-use crate::host::free_ports;
 
 /// The name of the server's executable.
 pub const PROGRAM: &str = "nats-server";

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use millet::Node;
 use millet_runtime::commit::Counter;
@@ -93,8 +93,7 @@ impl Bank {
 
     fn count(&mut self, counter: Counter, word: &str) -> Result<u64> {
         self.hosts.iter_mut().try_fold(self.node.runtime().commits().read(counter), |sum, host| {
-            host.tell(word)?;
-            Ok(sum + host.hears()?.first().context("it says a number")?.parse::<u64>()?)
+            Ok(sum + host.ask(word)?.parse::<u64>()?)
         })
     }
 }
