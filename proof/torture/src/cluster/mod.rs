@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use millet::config::DatabaseUrl;
 use millet::world::{Dial, Tasks};
 use millet_raft_meta::client::ClientOptions;
@@ -145,19 +145,7 @@ impl Cluster {
 
     /// Waits until a node is ready.
     pub async fn until_ready(&self, i: usize) -> Result<()> {
-        let (node, name, until) = (&self.nodes[i], name(i), Instant::now() + READY);
-        while !node.heard().ready {
-            if let Some(status) = node.ended() {
-                bail!("{name} ended ({status}) before it was ready; its log:\n{}", node.log_tail());
-            }
-            ensure!(
-                Instant::now() < until,
-                "{name} is not ready after {READY:?}; its log:\n{}",
-                node.log_tail()
-            );
-            tokio::time::sleep(LOOK).await;
-        }
-        Ok(())
+        Ok(self.nodes[i].until_ready(READY, tokio::time::sleep).await?)
     }
 
     /// Starts these nodes where they are not running, and waits until all of them are ready.

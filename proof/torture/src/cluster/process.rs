@@ -1,20 +1,18 @@
-//! One node's process: started, told things, ended, started again.
+//! What the torture adds to a node's process: its spec, namespace, clocks and shim, and which of its ends are expected.
 
 use std::{
     collections::BTreeMap,
+    ops::Deref,
     path::{Path, PathBuf},
-    process::{ExitStatus, Stdio},
+    process::{Command, ExitStatus, Stdio},
     sync::Arc,
     time::Instant,
 };
 
 use anyhow::{Context, Result};
+use millet_testkit::process::Node;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::{
-    io::{AsyncBufReadExt, BufReader},
-    process::{Child, Command},
-};
 
 use super::{Equipment, name};
 use crate::{
@@ -29,8 +27,6 @@ use crate::{
 /// What a node has said.
 #[derive(Clone, Debug, Default)]
 pub struct Heard {
-    /// In this life, it has had a valid session.
-    pub ready: bool,
     /// Its last figures.
     pub stats: Stats,
     /// When they came.
@@ -56,17 +52,15 @@ pub struct Ending {
 
 #[derive(Default)]
 struct Life {
-    child: Option<Child>,
-    /// How the last one ended.
-    ended: Option<ExitStatus>,
-    /// Nobody has been told of its end yet.
-    untold: bool,
+    /// [`Process::reap`] has returned its end.
+    is_reported: bool,
     expected: bool,
     clocks: Clocks,
 }
 
-/// The process of one node, over all its restarts.
+/// The process of one node, over all its restarts. It has the methods of [`Node`] too.
 pub struct Process {
+    node: Node,
     index: usize,
     dir: PathBuf,
     apart: bool,
@@ -81,6 +75,7 @@ impl Process {
     /// A node that does not run yet. `apart`: it lives in its network namespace.
     pub fn new(index: usize, spec: NodeSpec, dir: &Path, apart: bool) -> Result<Self> {
         Ok(Self {
+            node: Node::new(name(index), dir.join(format!("{}.log", name(index)))),
             index,
             dir: dir.to_owned(),
             apart,
@@ -106,27 +101,17 @@ impl Process {
         std::fs::write(&file, spec).context("writing a node's spec")?;
         let mut command = self.command()?;
         command.arg("node").arg("--spec").arg(&file).envs(self.environment(clocks, equipment)?);
-        let log = std::fs::File::options().create(true).append(true).open(self.file("log"))?;
         let mut life = self.life.lock();
-        anyhow::ensure!(life.child.is_none(), "{} is running already", name(self.index));
-        let lives = {
+        anyhow::ensure!(!self.is_running(), "{} is running already", name(self.index));
+        let (heard, lives) = {
             let mut heard = self.heard.lock();
-            (heard.ready, heard.stats, heard.at) = (false, Stats::default(), None);
+            (heard.stats, heard.at) = (Stats::default(), None);
             heard.lives += 1;
-            heard.lives
+            (self.heard.clone(), heard.lives)
         };
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()
-            .with_context(|| format!("starting {}", name(self.index)))?;
-        let out = child.stdout.take().context("the node's output is piped")?;
-        let pid = child.id();
-        tokio::spawn(listen(out, self.heard.clone(), lives));
-        *life = Life { child: Some(child), clocks, ..Life::default() };
-        tracing::debug!(node = name(self.index), ?pid, ?clocks, "started");
+        self.node.start(command.stdin(Stdio::null()), move |line| heard.lock().record(line, lives))?;
+        *life = Life { clocks, ..Life::default() };
+        tracing::debug!(node = name(self.index), pid = ?self.pid().ok(), ?clocks, "started");
         Ok(())
     }
 
@@ -200,23 +185,6 @@ impl Process {
         self.heard.lock().clone()
     }
 
-    /// Whether there is a process.
-    pub fn is_running(&self) -> bool {
-        let mut life = self.life.lock();
-        look(&mut life, &self.heard);
-        life.child.is_some()
-    }
-
-    /// How its last life ended, once it has.
-    pub fn ended(&self) -> Option<ExitStatus> {
-        if self.is_running() { None } else { self.life.lock().ended }
-    }
-
-    /// Its process id.
-    pub fn pid(&self) -> Option<u32> {
-        self.life.lock().child.as_ref().and_then(Child::id)
-    }
-
     /// Says that an end of this life is what a fault is for.
     pub fn expect_end(&self) {
         self.life.lock().expected = true;
@@ -224,82 +192,56 @@ impl Process {
 
     /// `kill -9`; it may take a moment to be gone.
     pub fn kill(&self) -> Result<()> {
-        let mut life = self.life.lock();
-        life.expected = true;
-        if let Some(child) = &mut life.child {
-            child.start_kill().with_context(|| format!("killing {}", name(self.index)))?;
-        }
-        Ok(())
+        self.expect_end();
+        self.node.kill().with_context(|| format!("killing {}", name(self.index)))
     }
 
     /// Sends a signal to this very process.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        let pid = self.pid().and_then(|p| i32::try_from(p).ok()).and_then(Pid::from_raw);
-        let pid = pid.with_context(|| format!("{} is not running", name(self.index)))?;
+        let pid = Pid::from_raw(self.pid()?.cast_signed()).context("a process id is positive")?;
         kill_process(pid, signal).with_context(|| format!("signalling {}", name(self.index)))
     }
 
     /// Whether it has ended by itself since the last look, and how.
     pub fn reap(&self) -> Option<Ending> {
         let mut life = self.life.lock();
-        look(&mut life, &self.heard);
-        if !std::mem::take(&mut life.untold) {
-            return None;
-        }
-        let status = life.ended?;
+        let status = self.ended().filter(|_| !life.is_reported)?;
+        life.is_reported = true;
         Some(Ending { node: self.index, status, expected: life.expected, log: self.log_tail() })
     }
 
     /// The process's resident memory in bytes; `None` if it cannot be read.
     pub fn rss_bytes(&self) -> Option<u64> {
-        let text = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
-        let line = text.lines().find_map(|l| l.strip_prefix("VmRSS:"))?;
-        line.trim().trim_end_matches("kB").trim().parse::<u64>().ok().map(|kb| kb * 1024)
+        millet::world::process::resident_bytes(self.pid().ok()?).ok().filter(|bytes| *bytes > 0)
     }
 
     /// How long its log is.
     pub fn log_bytes(&self) -> usize {
-        std::fs::metadata(self.file("log")).map_or(0, |m| usize::try_from(m.len()).unwrap_or(0))
+        std::fs::metadata(self.log()).map_or(0, |m| usize::try_from(m.len()).unwrap_or(0))
     }
 
     /// Whether its log says this after so many bytes.
     pub fn has_said(&self, text: &str, after: usize) -> bool {
-        let log = std::fs::read(self.file("log")).unwrap_or_default();
+        let log = std::fs::read(self.log()).unwrap_or_default();
         String::from_utf8_lossy(log.get(after..).unwrap_or_default()).contains(text)
     }
+}
 
-    /// The end of its log.
-    pub fn log_tail(&self) -> String {
-        const LINES: usize = 15;
-        let text = std::fs::read(self.file("log")).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
-        let lines: Vec<_> = text.lines().collect();
-        lines[lines.len().saturating_sub(LINES)..].join("\n")
+impl Deref for Process {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
     }
 }
 
-fn look(life: &mut Life, heard: &Mutex<Heard>) {
-    if let Some(child) = &mut life.child
-        && let Ok(Some(status)) = child.try_wait()
-    {
-        (life.ended, life.untold) = (Some(status), true);
-        life.child = None;
-        heard.lock().ready = false;
-    }
-}
-
-/// Reads one life's lines until it ends.
-async fn listen(out: tokio::process::ChildStdout, heard: Arc<Mutex<Heard>>, life: u64) {
-    let mut lines = BufReader::new(out).lines();
-    while let Ok(Some(text)) = lines.next_line().await {
-        let Ok(line) = serde_json::from_str::<Line>(&text) else { continue };
-        let mut h = heard.lock();
-        if h.lives != life {
-            return;
-        }
-        match line {
-            Line::Ready { cluster, .. } => (h.cluster, h.ready) = (cluster, true),
-            Line::Stats(stats) => (h.stats, h.at) = (stats, Some(Instant::now())),
+impl Heard {
+    /// Records a line of output, unless it comes from an earlier life.
+    fn record(&mut self, text: Option<&str>, life: u64) {
+        match text.filter(|_| self.lives == life).and_then(|text| serde_json::from_str(text).ok()) {
+            Some(Line::Ready { cluster, .. }) => self.cluster = cluster,
+            Some(Line::Stats(stats)) => (self.stats, self.at) = (stats, Some(Instant::now())),
+            None => {}
         }
     }
 }
