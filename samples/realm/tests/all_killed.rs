@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use crate::nodes::{CALL, LIMIT, NODES, Nodes, ledger};
+use crate::nodes::{self, CALL, LIMIT, NODES, ledger};
 use millet::{Ran, client::Client};
 use millet_testkit::{until, until_some};
 
@@ -33,12 +33,12 @@ async fn play(client: Client, player: u64, deeds: Deeds) {
 #[tokio::test(flavor = "multi_thread")]
 async fn g2_no_acknowledged_deed_is_lost_when_every_node_is_killed_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ports = millet_testkit::free_addresses(2 * NODES);
-    let nodes = Nodes::start(dir.path(), &ports, true);
+    let layout = nodes::layout(dir.path(), NODES);
+    let nodes = nodes::start(&layout, true);
     let deeds = Deeds::default();
     let bots: Vec<_> = (0..PLAYERS)
         .map(|p| {
-            let client = Client::connect([&ports[NODES + p as usize % NODES]]).expect("an address");
+            let client = Client::connect([&layout.apis[p as usize % NODES]]).expect("an address");
             tokio::spawn(play(client, p, deeds.clone()))
         })
         .collect();
@@ -47,8 +47,8 @@ async fn g2_no_acknowledged_deed_is_lost_when_every_node_is_killed_at_once() {
     drop(nodes);
     bots.iter().for_each(|b| b.abort());
 
-    let _nodes = Nodes::start(dir.path(), &ports, false);
-    let client = Client::connect(&ports[NODES..]).expect("addresses");
+    let _nodes = nodes::start(&layout, false);
+    let client = Client::connect(&layout.apis).expect("addresses");
     for player in 0..PLAYERS {
         let read = async || ledger(&client, player).await;
         let ledger = until_some("the hero answers", read, LIMIT).await;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::nodes::{CALL, LIMIT, NODES, Nodes, ledger};
+use crate::nodes::{self, CALL, LIMIT, NODES, ledger};
 use millet::client::Client;
 use millet_testkit::until_some;
 use rustix::process::{Pid, Signal, kill_process};
@@ -21,13 +21,13 @@ async fn deed(client: &Client, deed: u64) -> Option<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn g1_a_node_that_slept_through_the_end_of_its_session_answers_nothing_old() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ports = millet_testkit::free_addresses(2 * NODES);
-    let nodes = Nodes::start(dir.path(), &ports, true);
-    let sleeper = Arc::new(Client::connect([&ports[NODES]]).expect("an address"));
-    let other = Client::connect([&ports[NODES + 1]]).expect("an address");
+    let layout = nodes::layout(dir.path(), NODES);
+    let nodes = nodes::start(&layout, true);
+    let sleeper = Arc::new(Client::connect([&layout.apis[0]]).expect("an address"));
+    let other = Client::connect([&layout.apis[1]]).expect("an address");
     until_some("the hero lives on the first node", async || deed(&sleeper, 1).await, LIMIT).await;
 
-    let pid = i32::try_from(nodes.0[0].pid()).ok().and_then(Pid::from_raw).expect("a pid");
+    let pid = Pid::from_raw(nodes[0].pid().expect("it runs").cast_signed()).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stopped");
     until_some("the hero goes on elsewhere", async || deed(&other, 2).await, LIMIT).await;
     let asked: Vec<_> = (0..ASLEEP)

@@ -1,33 +1,23 @@
 //! Data that released builds have written opens whole: data directories of both engines, and backups. What is in
 //! `released/` says how it was made.
 
-use std::{
-    path::Path,
-    process::{Command, Stdio},
-    time::Duration,
-};
+use std::{path::Path, process::Command, time::Duration};
 
-use crate::nodes::{CALL, LIMIT};
+use crate::nodes::{self, CALL, LIMIT};
 use millet::{client::Client, world::World};
 use millet_raft_meta::backup::{NewMember, restore};
-use millet_testkit::{process::Process, skip, until_ok};
+use millet_testkit::{process::Node, skip, until_ok};
 
-/// One node on a data directory; killed when dropped.
-struct Node(Process);
-
-impl Node {
-    fn start(dir: &Path, engine: &str, api: &str) -> Self {
-        let settings = dir.with_extension("toml");
-        let text = format!(
-            "[node]\ndata_dir = {dir:?}\nstate_engine = {engine:?}\npeer_listen = \"127.0.0.1:0\"\napi_listen = {api:?}\nadmin_listen = \"\"\n"
-        );
-        std::fs::write(&settings, text).expect("a new file");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_realm"));
-        command.args(["node", "--config"]).arg(&settings).stdout(Stdio::piped());
-        let mut node = Self(Process::start(&mut command).expect("the program starts"));
-        assert!(node.0.lines().any(|l| l.contains("\"ready\"")), "{}: no session", dir.display());
-        node
-    }
+/// Starts one node on a data directory, and waits until it is ready.
+fn start(dir: &Path, engine: &str, api: &str) -> Vec<Node> {
+    let settings = dir.with_extension("toml");
+    let text = format!(
+        "[node]\ndata_dir = {dir:?}\nstate_engine = {engine:?}\npeer_listen = \"127.0.0.1:0\"\napi_listen = {api:?}\nadmin_listen = \"\"\n"
+    );
+    std::fs::write(&settings, text).expect("a new file");
+    nodes::start_with(&nodes::layout(dir.parent().expect("a folder"), 1), |_, node| {
+        node.arg("--config").arg(&settings);
+    })
 }
 
 /// What grains answer, as `*.answers` has it. Where a guild runs may differ.
@@ -85,7 +75,7 @@ async fn opens_whole(build: &str) {
             std::fs::read_to_string(dir.path().join(format!("{engine}.answers"))).expect("in the archive");
         let wanted: Vec<_> = wanted.lines().map(plain).collect();
         let ports = millet_testkit::free_addresses(3);
-        let node = Node::start(&dir.path().join(engine), engine, &ports[0]);
+        let node = start(&dir.path().join(engine), engine, &ports[0]);
         assert_eq!(answers(&ports[0]).await, wanted, "{build}, {engine}");
         drop(node);
 
@@ -103,7 +93,7 @@ async fn opens_whole(build: &str) {
             clock: world.clock.clone(),
         };
         restore(&dir.path().join(format!("{engine}.backup")), &new).expect("a whole backup");
-        let _node = Node::start(&restored, engine, &ports[2]);
+        let _node = start(&restored, engine, &ports[2]);
         assert_eq!(answers(&ports[2]).await, wanted, "the backup of {build}, {engine}");
     }
 }

@@ -3,30 +3,27 @@
 
 use std::{
     collections::HashSet,
-    net::TcpListener,
     path::{Path, PathBuf},
-    process::Stdio,
+    process::Command,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use millet::{
     config::DatabaseUrl,
     world::process::{self, Handle},
 };
+use millet_process::{Layout, Node};
 use parking_lot::Mutex;
-use tokio::{
-    io::{AsyncBufReadExt, BufReader},
-    process::{Child, Command},
-};
+use tokio::time::sleep;
 
 use super::{Options, database::URL_VARIABLE};
 use crate::{node::Line, noticed::Noticed};
 
 /// How long a node may take to be ready.
 const READY: Duration = Duration::from_secs(30);
-/// How long a node may take to leave after SIGTERM.
+/// How long a node may take to leave after SIGTERM, and any process to end.
 const LEAVE: Duration = Duration::from_secs(30);
 /// In an upgrade, nodes take these engines in turn, unless the variable names one for all.
 const ENGINES: [&str; 2] = ["redb", "sled"];
@@ -61,16 +58,39 @@ impl Heard {
     fn process(&self, i: usize) -> Result<&Handle> {
         self.processes[i].as_ref().context("the node has said its process")
     }
+
+    /// Records a line of the node at this position. `None`: its output is closed.
+    fn record(&mut self, i: usize, text: Option<&str>, apis: &[String]) {
+        let Some(text) = text else {
+            self.ready[i] = false;
+            return;
+        };
+        let Ok(line) = serde_json::from_str::<Line>(text) else { return };
+        match line {
+            Line::Started { pid } => {
+                self.pids[i] = pid;
+                self.processes[i] = Handle::open(pid).ok();
+            }
+            Line::Ready { session } => {
+                self.sessions[i].insert(session);
+                self.ready[i] = true;
+            }
+            Line::Stats { session, activations, fenced, leases, leader_api } => {
+                self.sessions[i].insert(session);
+                self.activations[i] = activations;
+                self.fenced[i] = fenced;
+                self.leases = leases.unwrap_or(self.leases);
+                self.leader = leader_api.and_then(|l| apis.iter().position(|a| *a == l)).or(self.leader);
+            }
+            Line::Database(noticed) => self.database.add(noticed),
+            Line::Ended { session, boot_ns } => self.ended.push((session, boot_ns)),
+        }
+    }
 }
 
-/// The nodes of one demo.
+/// The nodes of one demo. Dropping it ends them.
 pub struct Cluster {
-    dir: PathBuf,
-    peers: Vec<String>,
-    apis: Vec<String>,
-    admins: Vec<String>,
-    /// Where players connect, to the nodes that are gateways.
-    gateways: Vec<String>,
+    pub layout: Layout,
     /// So many nodes, from the first on, are metadata members.
     members: usize,
     /// More flags for each node.
@@ -78,14 +98,14 @@ pub struct Cluster {
     /// Which program each node runs.
     programs: Vec<PathBuf>,
     /// The nodes, or their launchers.
-    children: Vec<Option<Child>>,
+    nodes: Vec<Node>,
     launcher: bool,
     is_upgrade: bool,
     /// The folder of the authority that signs the nodes' certificates, if they speak TLS.
     authority: Option<PathBuf>,
     store: Option<DatabaseUrl>,
     /// Launchers of nodes that were killed: each closes its node's session, then ends.
-    bereft: Vec<Child>,
+    bereft: Vec<Node>,
     pub heard: Arc<Mutex<Heard>>,
     pub started: Instant,
 }
@@ -107,7 +127,8 @@ impl Cluster {
         let mut cluster = Self::plan(dir, roles.len(), this_program()?, launcher)?;
         cluster.members = roles.iter().filter(|roles| roles.contains("meta")).count();
         for (i, roles) in roles.iter().enumerate() {
-            let own = ["--players", "--roles", roles, "--client", &cluster.gateways[i]].map(String::from);
+            let own =
+                ["--players", "--roles", roles, "--client", &cluster.layout.gateways[i]].map(String::from);
             cluster.flags[i] = [&own, flags].concat();
             cluster.spawn(i)?;
         }
@@ -116,18 +137,13 @@ impl Cluster {
 
     fn plan(dir: &Path, count: usize, program: PathBuf, launcher: bool) -> Result<Self> {
         ensure!(process::HAS_LAUNCHER || !launcher, "only Linux has a launcher; leave --launcher out");
-        let ports = free_ports(4 * count)?;
-        let at = |p: &u16| format!("127.0.0.1:{p}");
-        let mut cluster = Self {
-            dir: dir.to_owned(),
-            peers: ports[..count].iter().map(at).collect(),
-            apis: ports[count..2 * count].iter().map(at).collect(),
-            admins: ports[2 * count..3 * count].iter().map(at).collect(),
-            gateways: ports[3 * count..].iter().map(at).collect(),
+        let layout = Layout::new(dir, count)?;
+        Ok(Self {
+            nodes: (0..count).map(|i| new_node(&layout, i)).collect(),
+            layout,
             members: count,
             flags: vec![Vec::new(); count],
             programs: vec![program; count],
-            children: Vec::new(),
             launcher,
             is_upgrade: false,
             authority: None,
@@ -143,61 +159,38 @@ impl Cluster {
                 ..Heard::default()
             })),
             started: Instant::now(),
-        };
-        cluster.children.resize_with(count, || None);
-        Ok(cluster)
+        })
     }
 
     /// Starts (again) the node at this position, with the same folder and ports.
     pub fn spawn(&mut self, i: usize) -> Result<()> {
         let exe = &self.programs[i];
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.dir.join(format!("node{}.log", i + 1)))
-            .context("creating the node's log file")?;
         let mut command = Command::new(exe);
         if self.launcher {
             command.args(["run", "--"]).arg(exe);
         }
         self.configure(i, command.arg("node"));
-        process::allow_terminate(command.as_std_mut());
-        let mut child = command
+        process::allow_terminate(&mut command);
+        command
             .args(&self.flags[i])
             .args((i == 0).then_some("--init"))
             .args(self.authority.iter().flat_map(|dir| ["--dev-ca".as_ref(), dir.as_os_str()]))
             .args(self.store.is_some().then_some("--store-from-env"))
-            .envs(self.store.iter().map(|url| (URL_VARIABLE, url.expose())))
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()
-            .context("starting a node process")?;
-        let out = child.stdout.take().context("the node's output is piped")?;
-        tokio::spawn(listen(i, out, self.heard.clone(), self.apis.clone()));
-        self.children[i] = Some(child);
-        Ok(())
+            .envs(self.store.iter().map(|url| (URL_VARIABLE, url.expose())));
+        let (heard, apis) = (self.heard.clone(), self.layout.apis.clone());
+        Ok(self.nodes[i].start(&mut command, move |line| heard.lock().record(i, line, &apis))?)
     }
 
     /// Gives a node its name, folder and addresses. An upgrade uses the environment: earlier builds have no flag for the
     /// engine, and ignore the environment if they get flags.
     fn configure(&self, i: usize, command: &mut Command) {
-        let (name, members) = (format!("n{}", i + 1), self.peers[..self.members].join(","));
-        let dir = self.dir.join(&name).display().to_string();
-        let settings = [
-            ("--name", "MILLET_NODE_NAME", &name),
-            ("--dir", "MILLET_NODE_DATA_DIR", &dir),
-            ("--peer", "MILLET_NODE_PEER_LISTEN", &self.peers[i]),
-            ("--api", "MILLET_NODE_API_LISTEN", &self.apis[i]),
-            ("--admin", "MILLET_NODE_ADMIN_LISTEN", &self.admins[i]),
-            ("--members", "MILLET_NODE_MEMBERS", &members),
-        ];
+        let members = &self.layout.peers[..self.members];
         if self.is_upgrade {
             let engine = std::env::var_os(ENGINE_VARIABLE).unwrap_or_else(|| ENGINES[i % 2].into());
             command.env("MILLET_CLUSTER_ID", "realm").env(ENGINE_VARIABLE, engine).env_remove(URL_VARIABLE);
-            command.envs(settings.map(|(_, variable, value)| (variable, value)));
+            command.envs(self.layout.variables(i, members));
         } else {
-            command.args(settings.into_iter().flat_map(|(flag, _, value)| [flag, value.as_str()]));
+            command.args(self.layout.flags(i, members));
         }
     }
 
@@ -207,30 +200,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Addresses for callers.
-    pub fn apis(&self) -> &[String] {
-        &self.apis
-    }
-
     /// The certificate of the nodes' authority, once the first of them has made it; `None` without TLS.
     pub(crate) async fn authority(&self) -> Result<Option<PathBuf>> {
         let Some(dir) = &self.authority else { return Ok(None) };
         let (file, until) = (dir.join("ca.pem"), Instant::now() + READY);
         while !file.exists() {
             ensure!(Instant::now() < until, "no node has made an authority; its log:\n{}", self.log_tail(0));
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            sleep(Duration::from_millis(5)).await;
         }
         Ok(Some(file))
-    }
-
-    /// Addresses for operators.
-    pub fn admins(&self) -> &[String] {
-        &self.admins
-    }
-
-    /// Addresses for players.
-    pub fn gateways(&self) -> &[String] {
-        &self.gateways
     }
 
     /// The resident memory of a node's process.
@@ -240,55 +218,39 @@ impl Cluster {
     }
 
     /// Waits until the node at this position says it is ready.
-    pub(crate) async fn until_ready(&mut self, i: usize) -> Result<()> {
-        let until = Instant::now() + READY;
-        while !self.heard.lock().ready[i] {
-            if let Some(child) = &mut self.children[i]
-                && let Some(status) = child.try_wait()?
-            {
-                bail!("node {} ended ({status}) before it was ready; its log:\n{}", i + 1, self.log_tail(i));
-            }
-            ensure!(
-                Instant::now() < until,
-                "node {} is not ready after {READY:?}; its log:\n{}",
-                i + 1,
-                self.log_tail(i)
-            );
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        Ok(())
+    pub(crate) async fn until_ready(&self, i: usize) -> Result<()> {
+        Ok(self.nodes[i].until_ready(READY, sleep).await?)
     }
 
     /// `kill -9`.
     pub(crate) async fn kill(&mut self, i: usize) -> Result<()> {
-        let mut child = self.children[i].take().context("the node is running")?;
         if self.launcher {
             self.heard.lock().process(i)?.kill()?;
-            self.bereft.push(child);
+            self.bereft.push(std::mem::replace(&mut self.nodes[i], new_node(&self.layout, i)));
         } else {
-            child.start_kill()?;
-            child.wait().await?;
+            self.nodes[i].kill()?;
+            self.nodes[i].until_ended(LEAVE, sleep).await.context("a killed node has not ended")?;
         }
-        self.gone(i);
+        self.heard.lock().ready[i] = false;
         Ok(())
     }
 
     /// Kills all nodes and starts them again.
     pub(crate) async fn restart_all(&mut self) -> Result<()> {
         self.until_all_ready().await?;
-        for i in 0..self.children.len() {
+        for i in 0..self.nodes.len() {
             self.kill(i).await?;
         }
         // A node's folder is free when its launcher has ended.
-        for mut launcher in self.bereft.drain(..) {
-            launcher.wait().await?;
+        for launcher in self.bereft.drain(..) {
+            launcher.until_ended(LEAVE, sleep).await.context("a launcher has not ended")?;
         }
-        (0..self.children.len()).try_for_each(|i| self.spawn(i))?;
+        (0..self.nodes.len()).try_for_each(|i| self.spawn(i))?;
         self.until_all_ready().await
     }
 
-    async fn until_all_ready(&mut self) -> Result<()> {
-        for i in 0..self.children.len() {
+    async fn until_all_ready(&self) -> Result<()> {
+        for i in 0..self.nodes.len() {
             self.until_ready(i).await?;
         }
         Ok(())
@@ -301,96 +263,39 @@ impl Cluster {
 
     /// SIGTERM, to this very process; a launcher passes it on.
     pub fn terminate(&mut self, i: usize) -> Result<()> {
-        Ok(process::terminate(self.children[i].as_mut().context("the node is running")?)?)
+        Ok(self.nodes[i].terminate()?)
     }
 
     /// Waits for a node that was told to leave.
     pub(crate) async fn until_gone(&mut self, i: usize) -> Result<()> {
-        if let Some(child) = self.children[i].as_mut() {
-            let status = tokio::time::timeout(LEAVE, child.wait())
-                .await
-                .with_context(|| format!("node {} has not left after {LEAVE:?}", i + 1))??;
-            ensure!(status.success(), "node {} left with {status}; its log:\n{}", i + 1, self.log_tail(i));
-        }
-        self.gone(i);
-        Ok(())
-    }
-
-    /// Ends every node.
-    pub(crate) async fn stop(&mut self) {
-        for child in self.children.iter_mut().flatten().chain(&mut self.bereft) {
-            // A process that has ended already needs no end.
-            let _ = child.start_kill();
-            let _ = child.wait().await;
-        }
-        self.end_processes();
-    }
-
-    /// Nodes outlive launchers that are killed.
-    fn end_processes(&self) {
-        for process in self.heard.lock().processes.iter().flatten() {
-            let _ = process.kill();
-        }
-    }
-
-    fn gone(&mut self, i: usize) {
-        self.children[i] = None;
+        let status = self.nodes[i].until_ended(LEAVE, sleep).await;
+        let status = status.with_context(|| format!("node {} has not left after {LEAVE:?}", i + 1))?;
+        ensure!(status.success(), "node {} left with {status}; its log:\n{}", i + 1, self.log_tail(i));
         self.heard.lock().ready[i] = false;
+        Ok(())
     }
 
     /// The last lines of a node's log.
     pub fn log_tail(&self, i: usize) -> String {
-        let text = std::fs::read_to_string(self.dir.join(format!("node{}.log", i + 1))).unwrap_or_default();
-        let lines: Vec<_> = text.lines().collect();
-        lines[lines.len().saturating_sub(15)..].join("\n")
+        self.nodes[i].log_tail()
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.end_processes();
+        self.nodes.clear();
+        self.bereft.clear();
+        // Nodes outlive launchers that are killed.
+        for process in self.heard.lock().processes.iter().flatten() {
+            let _may_have_ended = process.kill();
+        }
     }
+}
+
+fn new_node(layout: &Layout, i: usize) -> Node {
+    Node::new(format!("node {}", i + 1), layout.log(i))
 }
 
 fn this_program() -> Result<PathBuf> {
     std::env::current_exe().context("finding this program's own file")
-}
-
-/// Ports that were free a moment ago.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-    Ok(held.iter().map(|l| l.local_addr().map(|a| a.port())).collect::<Result<_, _>>()?)
-}
-
-/// Reads one node's lines until it ends.
-async fn listen(i: usize, out: tokio::process::ChildStdout, heard: Arc<Mutex<Heard>>, apis: Vec<String>) {
-    let mut lines = BufReader::new(out).lines();
-    while let Ok(Some(text)) = lines.next_line().await {
-        let Ok(line) = serde_json::from_str::<Line>(&text) else { continue };
-        let mut h = heard.lock();
-        match line {
-            Line::Started { pid } => {
-                h.pids[i] = pid;
-                h.processes[i] = Handle::open(pid).ok();
-            }
-            Line::Ready { session } => {
-                h.sessions[i].insert(session);
-                h.ready[i] = true;
-            }
-            Line::Stats { session, activations, fenced, leases, leader_api } => {
-                h.sessions[i].insert(session);
-                h.activations[i] = activations;
-                h.fenced[i] = fenced;
-                if let Some(leases) = leases {
-                    h.leases = leases;
-                }
-                if let Some(leader) = leader_api.and_then(|l| apis.iter().position(|a| *a == l)) {
-                    h.leader = Some(leader);
-                }
-            }
-            Line::Database(noticed) => h.database.add(noticed),
-            Line::Ended { session, boot_ns } => h.ended.push((session, boot_ns)),
-        }
-    }
-    heard.lock().ready[i] = false;
 }

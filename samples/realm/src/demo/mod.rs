@@ -107,13 +107,14 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
     let schema = o.store.as_ref().map(Schema::choose).transpose()?;
     let mut cluster = Cluster::start(dir.path(), &o, schema.as_ref().map(|schema| schema.url.clone()))?;
     let result = play(&o, &mut cluster).await;
-    cluster.stop().await;
+    let heard = cluster.heard.clone();
+    drop(cluster);
     if o.keep {
         println!("kept: {}", dir.keep().display());
     } else if let Some(schema) = &schema {
         schema.remove().await;
     }
-    let (mut report, noticed) = (result?, cluster.heard.lock().database);
+    let (mut report, noticed) = (result?, heard.lock().database);
     report.database = schema.map(|_| noticed);
     print!("{}", if o.verbose || o.json { report.full() } else { report.ending(o.graceful) });
     if o.json {
@@ -126,7 +127,7 @@ async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
     let authority = cluster.authority().await?;
     let mut shown = millet::client::Options::default();
     shown.authority = authority.as_ref().map(std::fs::read).transpose().context("the nodes' authority")?;
-    let calls = calls::Calls::connect(cluster.apis(), &shown, cluster.heard.clone())?;
+    let calls = calls::Calls::connect(&cluster.layout.apis, &shown, cluster.heard.clone())?;
     let bots = Bots::new(calls, o.players);
     for i in 0..o.nodes as usize {
         cluster.until_ready(i).await?;
@@ -136,9 +137,9 @@ async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
     let ready_ms = cluster.started.elapsed().as_millis() as u64;
     println!("{} nodes ready in {ready_ms} ms; {} players log in", o.nodes, o.players);
     let scheme = if authority.is_some() { "https" } else { "http" };
-    println!("console: {scheme}://{}/console/", cluster.admins()[0]);
+    println!("console: {scheme}://{}/console/", cluster.layout.admins[0]);
     let ca = authority.map_or_else(String::new, |file| format!("--ca {} ", file.display()));
-    println!("look around: milletctl {ca}--admin {} status", cluster.admins().join(","));
+    println!("look around: milletctl {ca}--admin {} status", cluster.layout.admins.join(","));
     bots.enter().await;
     let rate = match o.rate {
         Some(rate) => rate,

@@ -24,7 +24,7 @@ const LOOK: Duration = Duration::from_millis(100);
 /// Replaces every node, the last one first, as a StatefulSet does.
 pub(crate) async fn roll(cluster: &mut Cluster, bots: &Arc<Bots>, table: &mut Table) -> Result<()> {
     table.until(bots.now() + CALM).await;
-    for node in (0..cluster.apis().len()).rev() {
+    for node in (0..cluster.layout.apis.len()).rev() {
         table.say(format!("SIGTERM to node {}, of the earlier build", node + 1));
         cluster.terminate(node)?;
         table.meanwhile(cluster.until_gone(node)).await?;

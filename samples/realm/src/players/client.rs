@@ -181,7 +181,7 @@ pub(crate) async fn visits(
     wait: Duration,
 ) -> Result<Vec<Vec<Visit>>> {
     let api =
-        Arc::new(millet::client::Client::connect(&cluster.apis()[..1]).context("the first node's API")?);
+        Arc::new(millet::client::Client::connect(&cluster.layout.apis[..1]).context("the first node's API")?);
     let end = Instant::now() + wait;
     all(clients.iter().map(|client| (client.hero, api.clone())).map(|(hero, api)| async move {
         loop {

@@ -61,8 +61,8 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
 
 async fn idle(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
     // Both lead to the first gateway. After the kill one leads to the second, and the other nowhere.
-    let onward = Balancer::new(&cluster.gateways()[GATEWAY..], network)?;
-    let dead_end = Balancer::new(&cluster.gateways()[GATEWAY..=GATEWAY], network)?;
+    let onward = Balancer::new(&cluster.layout.gateways[GATEWAY..], network)?;
+    let dead_end = Balancer::new(&cluster.layout.gateways[GATEWAY..=GATEWAY], network)?;
     onward.set_ready(1, false);
     let returns = |hero: u64| !hero.is_multiple_of(10);
     let way = |hero| if returns(hero) { onward.clone() } else { dead_end.clone() };

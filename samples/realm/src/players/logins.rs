@@ -70,8 +70,8 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
 }
 
 async fn rounds(races: u64, network: Network, cluster: &Cluster) -> Result<Outcome<Report>> {
-    let to = |node: usize| Balancer::new(&cluster.gateways()[node..=node], network);
-    let (gateways, api) = ([to(1)?, to(2)?], millet::client::Client::connect(&cluster.apis()[..1])?);
+    let to = |node: usize| Balancer::new(&cluster.layout.gateways[node..=node], network);
+    let (gateways, api) = ([to(1)?, to(2)?], millet::client::Client::connect(&cluster.layout.apis[..1])?);
     let report = Arc::<Mutex<Report>>::default();
     let users = (races / ROUNDS).min(AT_ONCE as u64);
     let mut ticket = 0;

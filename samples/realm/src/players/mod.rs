@@ -95,9 +95,9 @@ impl Run {
         for i in 0..roles.len() {
             cluster.until_ready(i).await?;
         }
-        println!("look around: milletctl --admin {} client list", cluster.admins().join(","));
+        println!("look around: milletctl --admin {} client list", cluster.layout.admins.join(","));
         let outcome = acts(&mut cluster, network).await;
-        cluster.stop().await;
+        drop(cluster);
         let outcome = outcome?;
         println!("network: {}", network.describe()?);
         match outcome.failures.as_slice() {

@@ -78,7 +78,7 @@ pub(crate) async fn run(o: Options) -> Result<i32> {
 }
 
 async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
-    let balancer = Balancer::new(cluster.gateways(), network)?;
+    let balancer = Balancer::new(&cluster.layout.gateways, network)?;
     let tables = Tables::seat(o.clients, &balancer).await?;
     let mut r = Report { clients: o.clients, network: network.name(), ..Report::default() };
     let views = Views::watch(&tables).await?;

@@ -4,13 +4,13 @@
 use std::{os::fd::OwnedFd, process::Command, time::Duration};
 
 use millet_testkit::{
-    process::{self, piped},
+    process::{self, Layout, piped},
     until,
 };
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tempfile::TempDir;
 
-use crate::nodes::LIMIT;
+use crate::nodes::{self, LIMIT};
 
 /// One cluster at a time.
 pub static BUSY: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -137,44 +137,24 @@ pub struct Stage {
     pub survivor: Process,
     pub launcher: Process,
     node: Killed,
-    ports: Vec<String>,
+    layout: Layout,
     _dir: TempDir,
 }
 
 impl Stage {
     /// Starts both and waits until they are ready. `command` makes what is launched of the node's own.
     pub fn start(ttl_ms: u64, command: impl FnOnce(Vec<String>) -> Vec<String>) -> Self {
-        let (dir, ports) = (tempfile::tempdir().expect("a folder"), millet_testkit::free_addresses(4));
-        let folder = |i: usize| dir.path().join(i.to_string()).display().to_string();
-        let node = |i: usize| {
-            let exe = env!("CARGO_BIN_EXE_realm");
-            let (dir, name, ttl) = (folder(i), format!("n{i}"), ttl_ms.to_string());
-            let [peer, api, members] = [&ports[i], &ports[2 + i], &ports[0]];
-            let args = [
-                exe,
-                "node",
-                "--name",
-                &name,
-                "--peer",
-                peer,
-                "--api",
-                api,
-                "--members",
-                members,
-                "--dir",
-                &dir,
-                "--ttl-ms",
-                &ttl,
-            ];
-            words(&args)
-        };
+        let dir = tempfile::tempdir().expect("a folder");
+        let layout = nodes::layout(dir.path(), 2);
+        let program = words(&[env!("CARGO_BIN_EXE_realm"), "node", "--ttl-ms", &ttl_ms.to_string()]);
+        let node = |i: usize| [program.clone(), layout.flags(i, &layout.peers[..1])].concat();
         let first = node(0);
         let survivor = Process::start(&first[0], &first[1..]);
         survivor.until(READY);
         let launcher = Process::launched(command([node(1), words(&["--worker"])].concat()));
         let node = Killed::pid(launcher.number_after(r#""started","pid":"#));
         launcher.until(READY);
-        Self { survivor, launcher, node, ports, _dir: dir }
+        Self { survivor, launcher, node, layout, _dir: dir }
     }
 
     /// The launched node's process.
@@ -183,7 +163,7 @@ impl Stage {
     }
 
     pub fn api(&self, i: usize) -> &str {
-        &self.ports[2 + i]
+        &self.layout.apis[i]
     }
 
     /// The launched node's session.

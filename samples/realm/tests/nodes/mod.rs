@@ -7,41 +7,36 @@ use std::{
 };
 
 use millet::client::Client;
-use millet_testkit::process::Process;
+use millet_testkit::process::{Layout, Node};
 
 pub const NODES: usize = 3;
 pub const LIMIT: Duration = Duration::from_secs(60);
 pub const CALL: Duration = Duration::from_secs(10);
 
-/// Node processes; killed when dropped.
-pub struct Nodes(pub Vec<Process>);
+/// Folders below `dir` for so many nodes, and addresses that no other test has.
+pub fn layout(dir: &Path, count: usize) -> Layout {
+    Layout::with_addresses(dir, &millet_testkit::free_addresses(4 * count))
+}
 
-impl Nodes {
-    /// Starts all of them and waits until each is ready.
-    pub fn start(dir: &Path, ports: &[String], first: bool) -> Self {
-        let (peers, apis) = ports.split_at(NODES);
-        Self::of(|i, node| {
-            node.args(["--name", &format!("n{i}"), "--peer", &peers[i], "--api", &apis[i]])
-                .args(["--members", &peers.join(",")])
-                .arg("--dir")
-                .arg(dir.join(i.to_string()))
-                .args((first && i == 0).then_some("--init"));
-        })
-    }
+/// Starts all nodes, and waits until each is ready. `is_new`: the first one forms the cluster.
+pub fn start(layout: &Layout, is_new: bool) -> Vec<Node> {
+    start_with(layout, |i, node| {
+        node.args(layout.flags(i, &layout.peers)).args((is_new && i == 0).then_some("--init"));
+    })
+}
 
-    /// The same, each with the flags and variables that `set` gives it.
-    pub fn of(set: impl Fn(usize, &mut Command)) -> Self {
-        let start = |i: usize| {
-            let mut node = Command::new(env!("CARGO_BIN_EXE_realm"));
-            set(i, node.arg("node").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()));
-            Process::start(&mut node).expect("the program starts")
-        };
-        let mut nodes = Self((0..NODES).map(start).collect());
-        for child in &mut nodes.0 {
-            assert!(child.lines().any(|l| l.contains("\"ready\"")), "a node ended before it was ready");
-        }
-        nodes
-    }
+/// The same, each with the flags and variables that `set` gives it.
+pub fn start_with(layout: &Layout, set: impl Fn(usize, &mut Command)) -> Vec<Node> {
+    let start = |i: usize| {
+        let node = Node::new(format!("node {}", i + 1), layout.log(i));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_realm"));
+        set(i, command.arg("node").stdin(Stdio::null()));
+        node.start(&mut command, |_| ()).expect("the program starts");
+        node
+    };
+    let nodes: Vec<_> = (0..layout.peers.len()).map(start).collect();
+    nodes.iter().try_for_each(|node| node.wait_ready(LIMIT)).unwrap_or_else(|error| panic!("{error}"));
+    nodes
 }
 
 /// A hero's deeds, in order; `None` if it does not answer.
