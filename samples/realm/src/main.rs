@@ -9,6 +9,7 @@ mod noticed;
 mod org;
 mod pb;
 mod player;
+#[path = "../../../proof/players/src/lib.rs"]
 mod players;
 mod post;
 mod rank;
