@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 
-use crate::game::pb::{Rolled, Visit};
+use crate::pb::{Rolled, Visit};
 
 /// A message's number from its grain: grant, activation, count.
 pub type Stamp = [u64; 3];

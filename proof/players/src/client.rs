@@ -14,14 +14,10 @@ use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 
 use super::{
-    LIMIT, LOOK, all,
+    Cluster, LIMIT, LOOK, all, boot_ns,
     check::{Item, Stamp},
     network::Balancer,
-};
-use crate::{
-    boot_ns,
-    demo::cluster::Cluster,
-    game::pb::{Nothing, Visit, avatar},
+    pb::{Nothing, Visit, avatar},
 };
 
 /// The error of a call that got no answer until the bot gave up.
@@ -176,12 +172,13 @@ pub fn stamp(json: &Value) -> Option<Stamp> {
 
 /// What the clients' avatars have heard. Waits up to `wait` for the LEFT of each.
 pub(crate) async fn visits(
-    cluster: &Cluster,
+    cluster: &impl Cluster,
     clients: &[Arc<Client>],
     wait: Duration,
 ) -> Result<Vec<Vec<Visit>>> {
-    let api =
-        Arc::new(millet::client::Client::connect(&cluster.layout.apis[..1]).context("the first node's API")?);
+    let api = Arc::new(
+        millet::client::Client::connect(&cluster.layout().apis[..1]).context("the first node's API")?,
+    );
     let end = Instant::now() + wait;
     all(clients.iter().map(|client| (client.hero, api.clone())).map(|(hero, api)| async move {
         loop {

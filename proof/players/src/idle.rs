@@ -8,14 +8,13 @@ use millet::config::Config;
 use serde::Serialize;
 
 use super::{
-    LIMIT, Outcome, RESUME_MS, Run, SEPARATE_GATEWAYS, all,
+    Cluster, LIMIT, Outcome, RESUME_MS, Run, SEPARATE_GATEWAYS, all,
     check::{Visits, p99_ms},
     client::{Client, visits},
     failures,
     network::{Balancer, Network},
     until,
 };
-use crate::demo::cluster::Cluster;
 
 /// The bar for a session's memory.
 const SESSION_BYTES: u64 = 5000;
@@ -53,16 +52,18 @@ struct Report {
     visits: Visits,
 }
 
-/// Runs it. Returns the exit code.
-pub(crate) async fn run(o: Options) -> Result<i32> {
+/// Runs it on a cluster of the type `C`. Returns the exit code.
+pub async fn run<C: Cluster>(o: Options) -> Result<i32> {
     let flags = vec![format!("--grace-ms={}", o.grace_ms)];
-    o.run.on(&SEPARATE_GATEWAYS, flags, async |cluster, network| idle(&o, network, cluster).await).await
+    o.run
+        .on(&SEPARATE_GATEWAYS, flags, async |cluster: &mut C, network| idle(&o, network, cluster).await)
+        .await
 }
 
-async fn idle(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
+async fn idle(o: &Options, network: Network, cluster: &mut impl Cluster) -> Result<Outcome<Report>> {
     // Both lead to the first gateway. After the kill one leads to the second, and the other nowhere.
-    let onward = Balancer::new(&cluster.layout.gateways[GATEWAY..], network)?;
-    let dead_end = Balancer::new(&cluster.layout.gateways[GATEWAY..=GATEWAY], network)?;
+    let onward = Balancer::new(&cluster.layout().gateways[GATEWAY..], network)?;
+    let dead_end = Balancer::new(&cluster.layout().gateways[GATEWAY..=GATEWAY], network)?;
     onward.set_ready(1, false);
     let returns = |hero: u64| !hero.is_multiple_of(10);
     let way = |hero| if returns(hero) { onward.clone() } else { dead_end.clone() };
@@ -114,7 +115,7 @@ async fn idle(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Ou
 /// Logs the clients in. Returns them, and how many bytes the gateway has grown by for each.
 async fn measure(
     count: u64,
-    cluster: &Cluster,
+    cluster: &impl Cluster,
     way: impl Fn(u64) -> Arc<Balancer>,
 ) -> Result<(Vec<Arc<Client>>, u64)> {
     // The first login brings the program's code into memory.

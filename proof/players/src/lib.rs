@@ -1,8 +1,10 @@
 //! Runs in which players connect to node processes: [`play`] through kills and a deploy, [`idle`] for memory and the
-//! death of a gateway, [`logins`] for logins that race. [`check`] judges. This file has what the three share.
+//! death of a gateway, [`logins`] for logins that race. `check` judges. This file has what the three share.
+//! They play the game of `samples/realm`, whose program has a command for each.
 
 mod check;
 mod client;
+mod cluster;
 pub mod idle;
 mod letters;
 pub mod logins;
@@ -11,14 +13,20 @@ pub mod play;
 mod tables;
 mod views;
 
+/// What is generated from the realm's `proto/game.proto`.
+mod pb {
+    millet::include_grains!("game");
+}
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use millet::world::os::boottime_ns as boot_ns;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+pub use self::cluster::Cluster;
 use self::network::Network;
-use crate::demo::cluster::Cluster;
 
 /// How long a run waits for something that must come.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -75,11 +83,11 @@ impl Run {
     }
 
     /// Starts nodes with these roles and flags, runs `acts`, and ends the nodes. Returns the exit code.
-    async fn on<R: Serialize>(
+    async fn on<C: Cluster, R: Serialize>(
         &self,
         roles: &[&str],
         flags: Vec<String>,
-        acts: impl AsyncFnOnce(&mut Cluster, Network) -> Result<Outcome<R>>,
+        acts: impl AsyncFnOnce(&mut C, Network) -> Result<Outcome<R>>,
     ) -> Result<i32> {
         // These runs pause processes, use launchers, and connect from all over 127.0.0.0/8.
         ensure!(cfg!(target_os = "linux"), "realm players, idle and logins need Linux; realm demo runs here");
@@ -91,11 +99,11 @@ impl Run {
             dir.disable_cleanup(true);
             println!("kept: {}", dir.path().display());
         }
-        let mut cluster = Cluster::for_players(dir.path(), roles, &flags, !self.no_launcher)?;
+        let mut cluster = C::start(dir.path(), roles, &flags, !self.no_launcher)?;
         for i in 0..roles.len() {
             cluster.until_ready(i).await?;
         }
-        println!("look around: milletctl --admin {} client list", cluster.layout.admins.join(","));
+        println!("look around: milletctl --admin {} client list", cluster.layout().admins.join(","));
         let outcome = acts(&mut cluster, network).await;
         drop(cluster);
         let outcome = outcome?;
@@ -109,6 +117,11 @@ impl Run {
         }
         Ok(i32::from(!outcome.failures.is_empty()))
     }
+}
+
+/// The name that the game gives to a table's room.
+fn room(table: impl std::fmt::Display) -> String {
+    format!("table-{table}")
 }
 
 /// The texts of the conditions that are true.

@@ -18,15 +18,12 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::{
-    AT_ONCE, LIMIT, LOOK, Outcome, Run, SEPARATE_GATEWAYS, all,
+    AT_ONCE, Cluster, LIMIT, LOOK, Outcome, Run, SEPARATE_GATEWAYS, all,
     check::{Finish, Races},
     client::Client,
     failures,
     network::{Balancer, Network},
-};
-use crate::{
-    demo::cluster::Cluster,
-    game::pb::{Nothing, Rolled, table},
+    pb::{Nothing, Rolled, table},
 };
 
 /// Users at a table: a call waits for up to so many turns.
@@ -62,16 +59,18 @@ struct Report {
     repeated_logins: BTreeMap<String, usize>,
 }
 
-/// Runs it. Returns the exit code.
-pub(crate) async fn run(o: Options) -> Result<i32> {
+/// Runs it on a cluster of the type `C`. Returns the exit code.
+pub async fn run<C: Cluster>(o: Options) -> Result<i32> {
     o.run
-        .on(&SEPARATE_GATEWAYS, Vec::new(), async |cluster, network| rounds(o.races, network, cluster).await)
+        .on(&SEPARATE_GATEWAYS, Vec::new(), async |cluster: &mut C, network| {
+            rounds(o.races, network, cluster).await
+        })
         .await
 }
 
-async fn rounds(races: u64, network: Network, cluster: &Cluster) -> Result<Outcome<Report>> {
-    let to = |node: usize| Balancer::new(&cluster.layout.gateways[node..=node], network);
-    let (gateways, api) = ([to(1)?, to(2)?], millet::client::Client::connect(&cluster.layout.apis[..1])?);
+async fn rounds(races: u64, network: Network, cluster: &impl Cluster) -> Result<Outcome<Report>> {
+    let to = |node: usize| Balancer::new(&cluster.layout().gateways[node..=node], network);
+    let (gateways, api) = ([to(1)?, to(2)?], millet::client::Client::connect(&cluster.layout().apis[..1])?);
     let report = Arc::<Mutex<Report>>::default();
     let users = (races / ROUNDS).min(AT_ONCE as u64);
     let mut ticket = 0;
@@ -120,7 +119,7 @@ async fn rounds(races: u64, network: Network, cluster: &Cluster) -> Result<Outco
 }
 
 /// Stops a gateway in two rounds of ten. Which one, and how far into the logins, changes from time to time.
-async fn pause(round: u64, races: usize, cluster: &Cluster, report: &Mutex<Report>) -> Result<()> {
+async fn pause(round: u64, races: usize, cluster: &impl Cluster, report: &Mutex<Report>) -> Result<()> {
     let ttl = Duration::from_millis(Config::default().cluster.session_ttl_ms);
     let length = match round % 10 {
         1 => {

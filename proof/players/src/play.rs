@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    LIMIT, LOOK, Outcome, RESUME_MS, Run, all,
+    Cluster, LIMIT, LOOK, Outcome, RESUME_MS, Run, all,
     check::{Streams, Visits, p99_ms},
     client::{Client, HUNG, visits},
     failures,
@@ -22,7 +22,6 @@ use super::{
     until,
     views::Views,
 };
-use crate::demo::cluster::Cluster;
 
 const ROLES: [&str; 3] = ["meta,worker,gateway"; 3];
 /// The bar for the 99th percentile, over clients, of the longest time without a message in the deploy.
@@ -72,13 +71,13 @@ struct Report {
     recovered: bool,
 }
 
-/// Runs it. Returns the exit code.
-pub(crate) async fn run(o: Options) -> Result<i32> {
-    o.run.on(&ROLES, Vec::new(), async |cluster, network| play(&o, network, cluster).await).await
+/// Runs it on a cluster of the type `C`. Returns the exit code.
+pub async fn run<C: Cluster>(o: Options) -> Result<i32> {
+    o.run.on(&ROLES, Vec::new(), async |cluster: &mut C, network| play(&o, network, cluster).await).await
 }
 
-async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
-    let balancer = Balancer::new(&cluster.layout.gateways, network)?;
+async fn play(o: &Options, network: Network, cluster: &mut impl Cluster) -> Result<Outcome<Report>> {
+    let balancer = Balancer::new(&cluster.layout().gateways, network)?;
     let tables = Tables::seat(o.clients, &balancer).await?;
     let mut r = Report { clients: o.clients, network: network.name(), ..Report::default() };
     let views = Views::watch(&tables).await?;
@@ -123,7 +122,7 @@ async fn roam(tables: &Tables) -> bool {
 }
 
 async fn kill_each(
-    cluster: &mut Cluster,
+    cluster: &mut impl Cluster,
     balancer: &Balancer,
     tables: &Tables,
     letters: &Letters,
@@ -140,7 +139,12 @@ async fn kill_each(
     Ok(true)
 }
 
-async fn deploy(cluster: &mut Cluster, balancer: &Balancer, tables: &Tables, r: &mut Report) -> Result<bool> {
+async fn deploy(
+    cluster: &mut impl Cluster,
+    balancer: &Balancer,
+    tables: &Tables,
+    r: &mut Report,
+) -> Result<bool> {
     let silences = || tables.clients.iter().map(|client| client.log.lock().take_silence_ns()).collect();
     let counts =
         || [tables.sum(|log| log.offline.is_some().into()), tables.sum(|log| log.gaps), tables.failed()];
@@ -149,8 +153,7 @@ async fn deploy(cluster: &mut Cluster, balancer: &Balancer, tables: &Tables, r: 
     for node in 0..ROLES.len() {
         println!("deploy: SIGTERM to node {}", node + 1);
         balancer.set_ready(node, false);
-        cluster.terminate(node)?;
-        cluster.until_gone(node).await?;
+        cluster.leave(node).await?;
         is_flowing = restart(node, cluster, balancer, tables).await?;
         if !is_flowing {
             break;
@@ -163,7 +166,12 @@ async fn deploy(cluster: &mut Cluster, balancer: &Balancer, tables: &Tables, r: 
     Ok(is_flowing)
 }
 
-async fn restart(node: usize, cluster: &mut Cluster, balancer: &Balancer, tables: &Tables) -> Result<bool> {
+async fn restart(
+    node: usize,
+    cluster: &mut impl Cluster,
+    balancer: &Balancer,
+    tables: &Tables,
+) -> Result<bool> {
     println!("node {} starts again", node + 1);
     balancer.set_ready(node, false);
     cluster.spawn(node)?;
@@ -172,7 +180,7 @@ async fn restart(node: usize, cluster: &mut Cluster, balancer: &Balancer, tables
     Ok(tables.until_flowing().await)
 }
 
-async fn log_out(cluster: &Cluster, clients: &[Arc<Client>]) -> Result<Visits> {
+async fn log_out(cluster: &impl Cluster, clients: &[Arc<Client>]) -> Result<Visits> {
     let end = Instant::now() + LIMIT;
     let gone_ns = all(clients.iter().cloned().map(|client| async move {
         let gone_ns = crate::boot_ns();

@@ -23,9 +23,8 @@ use super::{
     check::{Item, Stamp, Streams},
     client::{Client, Log, stamp},
     network::Balancer,
-    until,
+    room, until,
 };
-use crate::game::room;
 
 /// Heroes at a table, at most.
 const SEATS: u32 = 20;

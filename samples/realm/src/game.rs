@@ -137,7 +137,7 @@ impl TableGrain for Table {
 }
 
 /// The name of a table's room.
-pub fn room(table: impl std::fmt::Display) -> String {
+fn room(table: impl std::fmt::Display) -> String {
     format!("table-{table}")
 }
 

@@ -9,14 +9,17 @@ mod noticed;
 mod org;
 mod pb;
 mod player;
-#[path = "../../../proof/players/src/lib.rs"]
-mod players;
 mod post;
 mod rank;
 
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{Parser, Subcommand};
+#[cfg(feature = "full")]
+use {
+    demo::cluster::Cluster,
+    millet_players::{idle, logins, play},
+};
 
 /// The realm.
 #[derive(Parser)]
@@ -35,11 +38,21 @@ enum Command {
     /// Drives the demo's bots against a cluster that runs already, and checks the accounts.
     Bots(demo::visit::Options),
     /// Connects players to three nodes, kills each node, replaces all in a deploy, and checks every message.
-    Players(players::play::Options),
+    #[cfg(feature = "full")]
+    Players(play::Options),
     /// Measures a gateway's memory for idle sessions, then kills it and checks who resumes and who has left.
-    Idle(players::idle::Options),
+    #[cfg(feature = "full")]
+    Idle(idle::Options),
     /// Lets logins of one user race on two gateways, and checks that exactly one session stays.
-    Logins(players::logins::Options),
+    #[cfg(feature = "full")]
+    Logins(logins::Options),
+    /// Says how to get the commands that this build leaves out.
+    #[cfg(not(feature = "full"))]
+    #[command(hide = true, aliases = ["idle", "logins"])]
+    Players {
+        #[arg(allow_hyphen_values = true)]
+        _flags: Vec<String>,
+    },
     /// Runs one node; the demo starts these.
     Node(node::Options),
     /// Says what this build would break in a running cluster.
@@ -73,9 +86,16 @@ fn main() -> anyhow::Result<ExitCode> {
     match cli.command.unwrap_or(Command::Demo(cli.demo)) {
         Command::Demo(options) => std::process::exit(runtime()?.block_on(demo::run(options))?),
         Command::Bots(options) => std::process::exit(runtime()?.block_on(demo::visit::run(options))?),
-        Command::Players(options) => std::process::exit(runtime()?.block_on(players::play::run(options))?),
-        Command::Idle(options) => std::process::exit(runtime()?.block_on(players::idle::run(options))?),
-        Command::Logins(options) => std::process::exit(runtime()?.block_on(players::logins::run(options))?),
+        #[cfg(feature = "full")]
+        Command::Players(options) => std::process::exit(runtime()?.block_on(play::run::<Cluster>(options))?),
+        #[cfg(feature = "full")]
+        Command::Idle(options) => std::process::exit(runtime()?.block_on(idle::run::<Cluster>(options))?),
+        #[cfg(feature = "full")]
+        Command::Logins(options) => std::process::exit(runtime()?.block_on(logins::run::<Cluster>(options))?),
+        #[cfg(not(feature = "full"))]
+        Command::Players { .. } => anyhow::bail!(
+            "this build leaves out players, idle and logins; write `cargo run --profile demo` for `cargo demo`"
+        ),
         Command::Node(options) => runtime()?.block_on(node::run(options)).map(|()| ExitCode::SUCCESS),
         Command::Check { flags } => runtime()?.block_on(node::check(flags)),
         Command::Run { command } => std::process::exit(launch(&command)),

@@ -1,6 +1,9 @@
 //! The demo's node processes, each under a launcher if asked for: start, wait for their lines, kill, restart.
 //! Every process started here is ended here.
 
+#[cfg(feature = "full")]
+mod players;
+
 use std::{
     collections::HashSet,
     path::{Path, PathBuf},
@@ -122,19 +125,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts nodes for connected players, one for each list of roles, metadata members first. All get `flags`.
-    pub fn for_players(dir: &Path, roles: &[&str], flags: &[String], launcher: bool) -> Result<Self> {
-        let mut cluster = Self::plan(dir, roles.len(), this_program()?, launcher)?;
-        cluster.members = roles.iter().filter(|roles| roles.contains("meta")).count();
-        for (i, roles) in roles.iter().enumerate() {
-            let own =
-                ["--players", "--roles", roles, "--client", &cluster.layout.gateways[i]].map(String::from);
-            cluster.flags[i] = [&own, flags].concat();
-            cluster.spawn(i)?;
-        }
-        Ok(cluster)
-    }
-
     fn plan(dir: &Path, count: usize, program: PathBuf, launcher: bool) -> Result<Self> {
         ensure!(process::HAS_LAUNCHER || !launcher, "only Linux has a launcher; leave --launcher out");
         let layout = Layout::new(dir, count)?;
@@ -211,12 +201,6 @@ impl Cluster {
         Ok(Some(file))
     }
 
-    /// The resident memory of a node's process.
-    pub fn resident_bytes(&self, i: usize) -> Result<u64> {
-        let pid = self.heard.lock().pids[i];
-        process::resident_bytes(pid).context("reading a node's memory")
-    }
-
     /// Waits until the node at this position says it is ready.
     pub(crate) async fn until_ready(&self, i: usize) -> Result<()> {
         Ok(self.nodes[i].until_ready(READY, sleep).await?)
@@ -254,11 +238,6 @@ impl Cluster {
             self.until_ready(i).await?;
         }
         Ok(())
-    }
-
-    /// Pauses or resumes the node itself, not its launcher.
-    pub fn set_paused(&self, i: usize, is_paused: bool) -> Result<()> {
-        Ok(self.heard.lock().process(i)?.set_paused(is_paused)?)
     }
 
     /// SIGTERM, to this very process; a launcher passes it on.
