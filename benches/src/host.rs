@@ -18,9 +18,7 @@ use crate::{
     child::{self, Child, Nodes, Variables},
     counter::Count,
     drive,
-    echo::Echoing,
     rows::commit::grain::Account,
-    spread::Spread,
     stored::{Leased, LeasedCounters},
     sweeps::install_boards,
 };
@@ -29,8 +27,6 @@ use crate::{
 const NODE: &str = "node";
 /// A node of leased counters that joins members, and asks its own when told to.
 const WORKER: &str = "worker";
-/// A node of the sweeps' grains that joins members.
-const HOST: &str = "host";
 /// A node of accounts that joins members.
 const ACCOUNTS: &str = "accounts";
 /// A node of leaderboards that joins members.
@@ -46,9 +42,6 @@ pub fn run(words: &[&str]) -> Result<()> {
     match words {
         [NODE, dir, peer, members, first, store] => host(dir, peer, members, *first == "first", store),
         [WORKER, dir, members] => work(dir, members),
-        [HOST, dir, members] => {
-            serve(joining(Path::new(dir), &list(members), "").grain::<Spread>().grain::<Echoing>(), false)
-        }
         [ACCOUNTS, dir, members] => {
             serve(joining(Path::new(dir), &list(members), "").grain::<Account>(), false)
         }
@@ -63,7 +56,7 @@ pub fn run(words: &[&str]) -> Result<()> {
         }
         _ => {
             bail!(
-                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER}, {HOST} or {ACCOUNTS} FOLDER MEMBERS, \
+                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER} or {ACCOUNTS} FOLDER MEMBERS, \
                  {BOARDS} FOLDER MEMBERS STORE, {LAUNCH} …"
             )
         }
@@ -262,11 +255,6 @@ impl Members {
     /// The same in a process of its own, with leased counters; perhaps under a launcher.
     pub fn worker_process(&self, name: &str, launcher: bool) -> Result<Child> {
         self.join(if launcher { &[LAUNCH, WORKER] } else { &[WORKER] }, name, &[])?.ready()
-    }
-
-    /// A node of the sweeps' grains, in a process of its own; it is ready when it says so.
-    pub fn host_process(&self, name: &str) -> Result<Child> {
-        self.join(&[HOST], name, &[])
     }
 
     /// A ready node of accounts, in a process of its own.

@@ -4,7 +4,7 @@
 //!
 //! `row`: what a row is; `rows`: the table, one file each; `floors`: what ours is compared with; `drive` and
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
-//! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
+//! `sweeps`: how cost grows, one file each; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
 //! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends.
 
@@ -13,7 +13,6 @@ mod child;
 mod counter;
 mod counts;
 mod drive;
-mod echo;
 mod edge;
 mod floors;
 mod host;
@@ -25,7 +24,6 @@ mod replica;
 mod row;
 mod rows;
 mod solo;
-mod spread;
 mod stored;
 mod sweep;
 mod sweeps;
