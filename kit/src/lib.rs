@@ -16,6 +16,7 @@ mod goods;
 mod install;
 mod keys;
 pub mod mail;
+mod maps;
 pub mod matchmaking;
 mod names;
 pub mod org;

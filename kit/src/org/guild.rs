@@ -15,6 +15,7 @@ use crate::{
     clock::now_ms,
     error::check_size,
     keys::{end_if_empty, sharded, user_key},
+    maps::map_of,
     names::{NamesService, ORGS},
     wallet::{Memo, with_memo},
 };
@@ -119,7 +120,7 @@ impl Org {
     #[outside]
     async fn details(&self) -> Result<Details, KitError> {
         self.roster().leader()?;
-        let roster = self.seats.iter().map(|(user, seat)| (user.clone(), seat.clone())).collect();
+        let roster = map_of(self.seats.iter().map(|(user, seat)| (user.clone(), seat.clone())));
         Ok(Details { name: self.name.clone(), roster, treasury: self.treasury.clone() })
     }
 
@@ -186,7 +187,7 @@ impl Org {
     /// The banned users, each with the time of the ban in milliseconds since 1970.
     async fn bans(&self) -> Result<BTreeMap<String, u64>, KitError> {
         self.roster().leader()?;
-        Ok(self.bans.iter().map(|(user, since_ms)| (user.clone(), *since_ms)).collect())
+        Ok(map_of(self.bans.iter().map(|(user, since_ms)| (user.clone(), *since_ms))))
     }
 
     /// Lifts a user's ban, if there is one.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::purchase::{MAX_QUANTITY, Purchase};
-use crate::Goods;
+use crate::{Goods, maps::map_of};
 
 /// Apple counts thousandths of a percent.
 pub(super) const WHOLE_SHARE: u64 = 100_000;
@@ -51,7 +51,7 @@ impl Refunds {
             let by_units = part(*amount, self.unit_count(), purchase.quantity);
             (kind.clone(), part(*amount, share, WHOLE_SHARE).max(by_units))
         });
-        Goods(refunded.filter(|(_, amount)| *amount > 0).collect())
+        Goods(map_of(refunded.filter(|(_, amount)| *amount > 0)))
     }
 
     fn unit_count(&self) -> u64 {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Goods, KitError, goods::HELD_KINDS};
+use crate::{Goods, KitError, goods::HELD_KINDS, maps::map_of};
 
 /// Signed amounts by kind: `Amounts::from([("gold", -10)])`, or `{"gold": -10}` in JSON.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl Amounts {
 
     pub(crate) fn of(goods: &Goods) -> Self {
         let held = goods.0.iter().filter(|(_, amount)| **amount > 0);
-        Self(held.map(|(kind, amount)| (kind.clone(), (*amount).try_into().unwrap_or(i64::MAX))).collect())
+        Self(map_of(held.map(|(kind, amount)| (kind.clone(), (*amount).try_into().unwrap_or(i64::MAX)))))
     }
 
     /// The sum, without the kinds that come to 0. It saturates far beyond what [`check`](Self::check) allows.
@@ -41,18 +41,18 @@ impl Amounts {
     }
 
     pub(super) fn negated(&self) -> Self {
-        Self(self.0.iter().map(|(kind, amount)| (kind.clone(), amount.saturating_neg())).collect())
+        Self(map_of(self.0.iter().map(|(kind, amount)| (kind.clone(), amount.saturating_neg()))))
     }
 
     /// The amounts of the kinds that `change` has, also those that are 0.
     pub(super) fn of_kinds(&self, change: &Self) -> Self {
-        Self(change.0.keys().map(|kind| (kind.clone(), self.amount(kind))).collect())
+        Self(map_of(change.0.keys().map(|kind| (kind.clone(), self.amount(kind)))))
     }
 
     /// The amounts above 0.
     pub(super) fn goods(&self) -> Goods {
         let held = self.0.iter().filter(|(_, amount)| **amount > 0);
-        Goods(held.map(|(kind, amount)| (kind.clone(), amount.unsigned_abs())).collect())
+        Goods(map_of(held.map(|(kind, amount)| (kind.clone(), amount.unsigned_abs()))))
     }
 
     /// The amounts below 0.
@@ -69,6 +69,6 @@ impl Amounts {
 
 impl<const N: usize> From<[(&str, i64); N]> for Amounts {
     fn from(amounts: [(&str, i64); N]) -> Self {
-        Self(amounts.into_iter().map(|(kind, amount)| (kind.to_owned(), amount)).collect())
+        Self(map_of(amounts.into_iter().map(|(kind, amount)| (kind.to_owned(), amount))))
     }
 }
