@@ -57,7 +57,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
 }
 
 fn hour(bin: &Path, dir: &Path) -> Result<Page> {
-    let mut cluster = Cluster::new(bin, dir)?;
+    let cluster = Cluster::new(bin, dir)?;
     for node in 0..3 {
         cluster.start(node, node == 0)?;
     }
@@ -66,11 +66,11 @@ fn hour(bin: &Path, dir: &Path) -> Result<Page> {
     let mut page = Page::new();
     heroes(&tool, &cluster)?;
     looking_around(&mut page, &tool)?;
-    a_kill(&mut page, &tool, &mut cluster)?;
+    a_kill(&mut page, &tool, &cluster)?;
     a_drain(&mut page, &tool)?;
-    a_member(&mut page, &tool, &mut cluster)?;
+    a_member(&mut page, &tool, &cluster)?;
     a_blocked_grain(&mut page, &tool)?;
-    a_restore(&mut page, &tool, &mut cluster, bin, dir)?;
+    a_restore(&mut page, &tool, &cluster, bin, dir)?;
     Ok(page)
 }
 
@@ -79,7 +79,7 @@ fn heroes(tool: &Tool, cluster: &Cluster) -> Result<()> {
     for hero in 1..=HEROES {
         let name = format!(r#"{{"name":"hero {hero}"}}"#);
         let target = format!("realm.Player/{hero}");
-        let api = &cluster.apis[hero as usize % 3];
+        let api = &cluster.layout.apis[hero as usize % 3];
         tool.quiet(&["--endpoint", api, "grain", "call", &target, "Login", &name])?;
     }
     Ok(())
@@ -101,7 +101,7 @@ fn looking_around(page: &mut Page, tool: &Tool) -> Result<()> {
     Ok(())
 }
 
-fn a_kill(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
+fn a_kill(page: &mut Page, tool: &Tool, cluster: &Cluster) -> Result<()> {
     page.heading("Who has player 7, and what if that node dies");
     page.run(tool, &["ring", "owner", "realm.Player/7"])?;
     let shown = page.run(tool, &["grain", "show", "realm.Player/7", "--state"])?;
@@ -110,7 +110,7 @@ fn a_kill(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.text(&format!(
         "`kill -9` ends {owner}. A call waits until its session has ended, then it is answered elsewhere."
     ));
-    cluster.kill(Cluster::number(&owner)?);
+    cluster.kill(Cluster::number(&owner)?)?;
     let profile = page.run(tool, &["grain", "call", "realm.Player/7", "Profile"])?;
     ensure!(profile.contains("hero 7"), "the hero is lost:\n{profile}");
     let history = page.run(tool, &["lease", "history", "realm.Player/7"])?;
@@ -153,11 +153,11 @@ fn a_drain(page: &mut Page, tool: &Tool) -> Result<()> {
     until("the cluster is well again", || is_ok(tool))
 }
 
-fn a_member(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
+fn a_member(page: &mut Page, tool: &Tool, cluster: &Cluster) -> Result<()> {
     page.heading("Replacing a member whose machine is gone");
     page.text("n3 is killed, and its disk with it.");
-    let gone = cluster.peers[2].clone();
-    cluster.kill(2);
+    let gone = cluster.layout.peers[2].clone();
+    cluster.kill(2)?;
     cluster.forget(2)?;
     // While its leader has heard it a moment ago, it may be the network.
     let lost = || Ok(tool.text(&["status"])?.contains("meta replace"));
@@ -170,7 +170,7 @@ fn a_member(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.text("A fresh node with an empty data directory is started as n4; it waits to be let in.");
     cluster.start(3, false)?;
     cluster.until_listening(3)?;
-    let fresh = cluster.peers[3].clone();
+    let fresh = cluster.layout.peers[3].clone();
     let replaced = page.run(tool, &["meta", "replace", id, &fresh])?;
     ensure!(!replaced.is_empty(), "no answer");
     cluster.until_ready(3)?;
@@ -206,19 +206,19 @@ fn a_blocked_grain(page: &mut Page, tool: &Tool) -> Result<()> {
     Ok(())
 }
 
-fn a_restore(page: &mut Page, tool: &Tool, cluster: &mut Cluster, bin: &Path, dir: &Path) -> Result<()> {
+fn a_restore(page: &mut Page, tool: &Tool, cluster: &Cluster, bin: &Path, dir: &Path) -> Result<()> {
     page.heading("Losing everything, and getting it back");
     let file = dir.join("realm.backup").display().to_string();
     page.run(tool, &["meta", "backup", &file])?;
     page.text("Every node is killed, and every disk wiped. `millet meta` works on files:");
-    cluster.kill_all();
+    cluster.kill_all()?;
     for node in 0..4 {
         cluster.forget(node)?;
     }
     let millet = Tool::other("millet", bin, dir);
     page.run(&millet, &["meta", "verify", &file])?;
-    let data = cluster.dir(0).display().to_string();
-    let peer = cluster.peers[0].clone();
+    let data = cluster.layout.dir(0).display().to_string();
+    let peer = cluster.layout.peers[0].clone();
     page.run(&millet, &["meta", "restore", &file, "--data-dir", &data, "--addr", &peer])?;
     page.text("n1 is started on that directory, alone; the others would be added with `milletctl meta add`.");
     cluster.alone(0)?;

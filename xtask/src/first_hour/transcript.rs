@@ -23,8 +23,10 @@ pub struct Tool {
 impl Tool {
     /// `milletctl`, with the cluster's addresses in its environment.
     pub fn new(bin: &Path, dir: &Path, cluster: &Cluster) -> Self {
-        let env =
-            vec![("MILLET_ADMIN", cluster.admins.join(",")), ("MILLET_ENDPOINT", cluster.apis.join(","))];
+        let env = vec![
+            ("MILLET_ADMIN", cluster.layout.admins.join(",")),
+            ("MILLET_ENDPOINT", cluster.layout.apis.join(",")),
+        ];
         Self { env, ..Self::other("milletctl", bin, dir) }
     }
 
