@@ -15,7 +15,7 @@ thread_local! {
     static NAMES: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// Whether a read since the last `check_buffered` has met a flattened struct, or an enum with `tag` or `untagged`.
+/// Whether a read since the last `check_written` has met a flattened struct, or an enum with `tag` or `untagged`.
 #[inline(always)]
 pub fn has_buffered() -> bool {
     HAS_BUFFERED.get()

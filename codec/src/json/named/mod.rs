@@ -6,7 +6,7 @@
 //! - **A safe depth limit.** rmp-serde's recursion has no limit for enums, and its limit for lists is more than a stack
 //!   holds. [`reading`] measures the depth first, without recursion (`depth`), and grows the stack if needed.
 //! - **A check for `Some(None)`**, which is written like `None`. The writer flags such a value, and the caller reads it
-//!   back before sending it ([`unchanged`]).
+//!   back before sending it (`ambiguous`).
 //! - **Paths in errors**, and the names of the fields that a type skips ([`skipped`]).
 //!
 //! ```plain

@@ -1,7 +1,7 @@
 //! Notices the fields of a message that its type skips, because only the sender's build knows them.
 //!
-//! The codec reads through [`read`], and a node asks [`during`]. Generated code lies between the two, so the names pass
-//! through the thread. A read does not see into what serde buffers first, so [`check_buffered`] follows it.
+//! The codec's reader notes them, and a node asks [`during`]. Generated code lies between the two, so the names pass
+//! through the thread. A read does not see into what serde buffers first, so `check_written` follows it.
 
 use rmp_serde::decode::Error;
 use serde::{Serialize, de::DeserializeSeed};

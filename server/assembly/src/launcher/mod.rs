@@ -5,7 +5,7 @@
 //! - `watch`: what may be concluded from what was seen; pure.
 //! - `message`: what the child says. Its side is `adapters/launcher`.
 //! - `closing`: asks the metadata members.
-//! - `process`: the process work. The system's calls are in `world/launch`; Linux only.
+//! - `process`: the process work. The system's calls are in `world/src/launch.rs`; Linux only.
 //! - `absent`: the refusal on other systems.
 
 #[cfg(all(not(target_os = "linux"), feature = "cluster"))]
