@@ -4875,7 +4875,7 @@ pub mod peer_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Between nodes: one bidirectional stream per lane per peer, each frame carrying many messages
-    /// (docs/architecture.md, listeners). The first frame each way is a hello.
+    /// (contributing/node.md, listeners). The first frame each way is a hello.
     #[derive(Debug, Clone)]
     pub struct PeerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5004,7 +5004,7 @@ pub mod peer_server {
         ) -> std::result::Result<tonic::Response<Self::LaneStream>, tonic::Status>;
     }
     /// Between nodes: one bidirectional stream per lane per peer, each frame carrying many messages
-    /// (docs/architecture.md, listeners). The first frame each way is a hello.
+    /// (contributing/node.md, listeners). The first frame each way is a hello.
     #[derive(Debug)]
     pub struct PeerServer<T> {
         inner: Arc<T>,
