@@ -1,7 +1,5 @@
 //! serde's accessors for the contents of a list, an object and an enum variant.
 
-use std::borrow::Cow;
-
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer as _, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
@@ -23,29 +21,19 @@ impl<'a, 'de> Items<'a, 'de> {
     pub fn new(reader: &'a mut Reader<'de>) -> Self {
         Self { reader, next: 0 }
     }
-
-    /// Goes to the next item, if there is one.
-    fn advance(&mut self) -> Result<bool, Error> {
-        if self.reader.cursor.peek()? == b']' {
-            return Ok(false);
-        }
-        if self.next > 0 {
-            self.reader.cursor.need(b',')?;
-        }
-        self.next += 1;
-        Ok(true)
-    }
 }
 
 impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
     type Error = Error;
     #[inline]
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
-        match self.advance() {
-            Ok(true) => {}
-            Ok(false) => return Ok(None),
-            Err(error) => return Err(error),
+        if self.reader.cursor.peek()? == b']' {
+            return Ok(None);
         }
+        if self.next > 0 {
+            self.reader.cursor.need(b',')?;
+        }
+        self.next += 1;
         match seed.deserialize(&mut *self.reader) {
             Ok(value) => Ok(Some(value)),
             Err(e) => Err(e.in_item(self.next - 1)),
@@ -64,18 +52,6 @@ pub(crate) struct Members<'a, 'de> {
 impl<'a, 'de> Members<'a, 'de> {
     pub fn new(reader: &'a mut Reader<'de>) -> Self {
         Self { reader, first: true, key_at: 0 }
-    }
-
-    /// Reads the name of the next member, if there is one.
-    fn next_name(&mut self) -> Result<Option<Cow<'de, str>>, Error> {
-        if self.reader.cursor.peek()? == b'}' {
-            return Ok(None);
-        }
-        if !std::mem::replace(&mut self.first, false) {
-            self.reader.cursor.need(b',')?;
-        }
-        self.key_at = self.reader.cursor.at;
-        self.reader.cursor.key().map(Some)
     }
 }
 
@@ -105,11 +81,14 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
     type Error = Error;
     #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        let key = match self.next_name() {
-            Ok(Some(text)) => Key { text, reader: self.reader },
-            Ok(None) => return Ok(None),
-            Err(error) => return Err(error),
-        };
+        if self.reader.cursor.peek()? == b'}' {
+            return Ok(None);
+        }
+        if !std::mem::replace(&mut self.first, false) {
+            self.reader.cursor.need(b',')?;
+        }
+        self.key_at = self.reader.cursor.at;
+        let key = Key { text: self.reader.cursor.key()?, reader: self.reader };
         match seed.deserialize(key) {
             Ok(key) => Ok(Some(key)),
             Err(e) => Err(in_member(e, self.reader, self.key_at)),
