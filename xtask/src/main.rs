@@ -22,7 +22,6 @@ mod new_project;
 mod packages;
 mod parallel;
 mod paths;
-mod sbom;
 mod sim;
 mod skew;
 mod systems;
@@ -47,8 +46,7 @@ const USAGE: [&str; 17] = [
        cargo xtask torture --live [--seconds N] [--receipts N] [--seed S] [--dist] [--json] [--keep]
        cargo xtask torture --controls [--quick | --bank | --players | --all]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
-       cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]
-       cargo xtask sbom",
+       cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]",
     weight::USAGE,
     tables::USAGE,
     chart::USAGE,
@@ -103,7 +101,6 @@ fn main() -> ExitCode {
         ["conformance", options @ ..] => tables::conformance(&root(), options),
         ["abuse", options @ ..] => tables::abuse(&root(), options),
         ["logins", options @ ..] => logins::run(&root(), options),
-        ["sbom"] => sbom::run(&root()),
         ["weight", options @ ..] => weight::run(&root(), options),
         _ => Err(anyhow::anyhow!("usage:\n{}", USAGE.join("\n"))),
     };
