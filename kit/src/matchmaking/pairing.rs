@@ -10,7 +10,6 @@ use super::{
     packing::{Lineup, Packing, Shape},
     ticket::{Pool, Ticket, shared_pools},
 };
-use crate::maps::map_of;
 
 /// Parties of each size that are tried on each side of a rating, beyond those that fill a match. This bounds the work
 /// of a round.
@@ -79,7 +78,7 @@ impl Pairing {
                 user_count += parties[taken].size();
             }
             let properties =
-                map_of(own.pools[pool].1.iter().map(|&(name, value)| (name.clone(), value.clone())));
+                own.pools[pool].1.iter().map(|&(name, value)| (name.clone(), value.clone())).collect();
             made.push(Proposal { teams: teams.into_iter().map(users).collect(), properties });
             if user_count >= user_limit {
                 break;
