@@ -23,7 +23,7 @@ use millet_runtime::{
 };
 use millet_testkit::{MemoryStore, SeededEntropy, TokioSpawner};
 
-/// The target in docs/architecture.md.
+/// The target in contributing/costs.md.
 const TARGET: u64 = 256;
 
 trait Value: Sized + Send + Sync + 'static {
