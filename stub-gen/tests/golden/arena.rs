@@ -555,30 +555,9 @@ const _: () = {
         }
         fn reject(msg: DuelMsg, error: ::millet::rt::PlatformError) {
             match msg {
-                DuelMsg::Strike(_, reply) => {
-                    reply
-                        .send(
-                            ::core::result::Result::Err(
-                                ::millet::rt::CallError::Platform(error),
-                            ),
-                        )
-                }
-                DuelMsg::Watch(_, reply) => {
-                    reply
-                        .send(
-                            ::core::result::Result::Err(
-                                ::millet::rt::CallError::Platform(error),
-                            ),
-                        )
-                }
-                DuelMsg::Type(_, reply) => {
-                    reply
-                        .send(
-                            ::core::result::Result::Err(
-                                ::millet::rt::CallError::Platform(error),
-                            ),
-                        )
-                }
+                DuelMsg::Strike(_, reply) => reply.fail(error),
+                DuelMsg::Watch(_, reply) => reply.fail(error),
+                DuelMsg::Type(_, reply) => reply.fail(error),
             }
         }
     }
@@ -1054,14 +1033,7 @@ const _: () = {
         }
         fn reject(msg: EchoMsg, error: ::millet::rt::PlatformError) {
             match msg {
-                EchoMsg::Say(_, reply) => {
-                    reply
-                        .send(
-                            ::core::result::Result::Err(
-                                ::millet::rt::CallError::Platform(error),
-                            ),
-                        )
-                }
+                EchoMsg::Say(_, reply) => reply.fail(error),
             }
         }
     }
