@@ -11,7 +11,7 @@
 //! - A reminder runs alone in the cluster, after two deaths. A message runs alone on its node, after one.
 //! - Deaths that are more than an hour apart do not add up. A message keeps its count.
 
-use millet_commit::{Deaths, rules::deaths::PARKED_AT};
+use millet_runtime::commit::{Deaths, rules::deaths::PARKED_AT};
 use serde::{Deserialize, Serialize};
 
 const ALONE_AFTER_DEATHS: u32 = 2;
