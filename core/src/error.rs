@@ -2,6 +2,7 @@
 //!
 //! Every error says what happened, whether the turn ran, and names the innermost grain that failed.
 
+#[doc(hidden)]
 pub mod causes;
 
 use std::{fmt, time::Duration};
