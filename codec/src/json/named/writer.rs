@@ -21,7 +21,7 @@ use crate::json::{
 pub(crate) struct Writer {
     out: Vec<u8>,
     is_ambiguous: bool,
-    /// Whether an ambiguous `Some` gets the mark [`SOME`].
+    /// Whether an ambiguous `Some` and the head of a tuple get the mark [`SOME`].
     is_marking: bool,
     /// How many lists, maps and variants are open.
     level: usize,
@@ -118,6 +118,14 @@ impl Writer {
         Inside { uncounted, ..self.enter(1) }
     }
 
+    /// The head of a tuple. It is that of a list, so only the mark says that its order counts.
+    fn tuple_head(&mut self, count: usize) {
+        if self.is_marking {
+            self.out.push(SOME);
+        }
+        self.head(Kind::List, count);
+    }
+
     /// A variant with a value is a map of one member.
     fn variant(&mut self, name: &str) {
         self.out.push(ONE_MEMBER);
@@ -126,7 +134,10 @@ impl Writer {
 
     fn open_variant(&mut self, name: &str, kind: Kind, count: usize) -> Inside<'_> {
         self.variant(name);
-        self.head(kind, count);
+        match kind {
+            Kind::List => self.tuple_head(count),
+            Kind::Map => self.head(kind, count),
+        }
         self.enter(2)
     }
 
@@ -142,7 +153,7 @@ impl Writer {
     #[cold]
     fn make_extension(&mut self, start: usize) -> Result<(), Error> {
         let pair = self.out.split_off(start);
-        let mut pair = Input(&pair);
+        let mut pair = Input(pair.strip_prefix(&[SOME]).unwrap_or(&pair));
         let (tag, data) = match (pair.head(), pair.head(), pair.head()) {
             (Ok(Head::List(2)), Ok(Head::U8(tag @ ..128)), Ok(Head::Bytes(data))) => (tag, data),
             (Ok(Head::List(2)), Ok(Head::I8(tag)), Ok(Head::Bytes(data))) => (tag.cast_unsigned(), data),
@@ -290,11 +301,12 @@ impl<'a> Serializer for &'a mut Writer {
     }
     #[inline]
     fn serialize_tuple(self, count: usize) -> Result<Inside<'a>, Error> {
-        self.serialize_seq(Some(count))
+        self.tuple_head(count);
+        Ok(self.enter(1))
     }
     #[inline]
     fn serialize_tuple_struct(self, _: &str, count: usize) -> Result<Inside<'a>, Error> {
-        self.serialize_seq(Some(count))
+        self.serialize_tuple(count)
     }
     #[inline]
     fn serialize_map(self, count: Option<usize>) -> Result<Inside<'a>, Error> {
