@@ -53,11 +53,12 @@ impl<M: Method> Reply<M> {
         self.any.send_or_fail(M::TABLE, result);
     }
 
-    /// Answers with an error of the platform. Unlike `send`, it compiles nothing for the method's result.
+    /// Answers with an error of the platform. Unlike `send`, it compiles nothing for the method's result. It is not a
+    /// method, which would hide one of that name in a user's trait.
     #[doc(hidden)]
     #[inline]
-    pub fn fail(self, error: PlatformError) {
-        self.any.fail(error);
+    pub fn fail(reply: Self, error: PlatformError) {
+        reply.any.fail(error);
     }
 }
 

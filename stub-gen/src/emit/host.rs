@@ -121,7 +121,7 @@ fn hosted(i: &Whole<'_>) -> TokenStream {
     });
     let rejects = i.methods.iter().map(|m| {
         let variant = &m.marker;
-        quote!(#msg::#variant(_, reply) => reply.fail(error))
+        quote!(#msg::#variant(_, reply) => #root::rt::Reply::fail(reply, error))
     });
     let encodes = i.methods.iter().map(|m| {
         let (ty, variant, slot) = (method_type(i, m), &m.marker, slot(i, m));

@@ -555,9 +555,9 @@ const _: () = {
         }
         fn reject(msg: DuelMsg, error: ::millet::rt::PlatformError) {
             match msg {
-                DuelMsg::Strike(_, reply) => reply.fail(error),
-                DuelMsg::Watch(_, reply) => reply.fail(error),
-                DuelMsg::Type(_, reply) => reply.fail(error),
+                DuelMsg::Strike(_, reply) => ::millet::rt::Reply::fail(reply, error),
+                DuelMsg::Watch(_, reply) => ::millet::rt::Reply::fail(reply, error),
+                DuelMsg::Type(_, reply) => ::millet::rt::Reply::fail(reply, error),
             }
         }
     }
@@ -1033,7 +1033,7 @@ const _: () = {
         }
         fn reject(msg: EchoMsg, error: ::millet::rt::PlatformError) {
             match msg {
-                EchoMsg::Say(_, reply) => reply.fail(error),
+                EchoMsg::Say(_, reply) => ::millet::rt::Reply::fail(reply, error),
             }
         }
     }
