@@ -8,6 +8,8 @@
 //!
 //! Nothing here knows a socket or a grain, so nodes and callers outside the cluster share it.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod calls;
 pub mod json;
 pub mod manifest;

@@ -35,6 +35,8 @@
 //! [`Directory`] holds the parts together. The crate knows no tonic, no Raft and no activations: it reaches them
 //! through [`Meta`], [`Peers`] and [`Residents`].
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 mod backlog;
 pub mod cache;
 mod call_node;

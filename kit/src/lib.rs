@@ -4,6 +4,8 @@
 //!
 //! Each grain's methods are documented on its reference, such as [`rank::RankRef`].
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod accounts;
 pub mod chat;
 mod clock;

@@ -29,6 +29,8 @@
 //! - [`policy`]: which node a leased grain is activated on.
 //! - [`even`]: which leased grains move so that loads even out.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod even;
 pub mod plan;
 pub mod policy;

@@ -9,6 +9,8 @@
 //!
 //! No module knows a grain's code. `docs/architecture.md` says which may import which.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod api;
 pub mod grpc;
 pub mod listen;

@@ -36,6 +36,8 @@
 //! | `reads`, `reader` | lists over many grains; a restored copy, read without a cluster |
 //! | `connection`, `settings`, `schema`, `numbers`, `codec` | login, URL, schema and stored forms |
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 mod admin;
 mod codec;
 mod connection;

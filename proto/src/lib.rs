@@ -3,6 +3,8 @@
 //!
 //! Wire to domain is `TryFrom`: a bad value is a [`WireError`], never a panic. Domain to wire is `From`.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 #[doc(hidden)]
 pub mod addresses;
 pub mod backup;

@@ -29,6 +29,7 @@
 //! - `stall`: detects that a change of members makes no progress.
 //! - `headers`, `status`: definitions that `service` and `client` share, beside the wire types.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 #![cfg_attr(not(feature = "member"), allow(dead_code, reason = "the whole crate uses it"))]
 
 #[cfg(feature = "member")]

@@ -15,6 +15,7 @@
 //! Without default features only `core` and the client remain. This crate only re-exports. The package `millet-lite`
 //! has the same paths, with Raft (feature `cluster`) and TLS (feature `tls`) left out unless they are asked for.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 

@@ -1,6 +1,8 @@
 //! The `millet` binary: a node that is a member of the metadata store and hosts no grains, and the tools to
 //! make a cluster of such nodes, or a new one of what is left of an old one.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 mod export;
 mod metered;
 mod offline;

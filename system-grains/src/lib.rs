@@ -12,6 +12,8 @@
 //!
 //! No module knows a socket, Raft, or which store it runs on. `docs/architecture.md` says which may import which.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod counters;
 pub mod data;
 pub mod jobs;

@@ -39,6 +39,8 @@
 //! - The application's part: [`routes`] (what clients may call), `repeats` (what they may retry), [`middleware`].
 //! - Protection: [`limits`], [`budget`], [`bans`], [`proxy`], and the operator's [`rules`].
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod bans;
 pub mod bot;
 pub mod budget;

@@ -27,7 +27,8 @@ const GAP: Duration = Duration::from_millis(30);
 pub(super) fn coalesced(requests: impl Stream<Item = Request> + Unpin) -> impl Stream<Item = Request> {
     stream::unfold((requests.fuse(), Pace::default()), |(mut requests, mut pace)| async move {
         let mut request = requests.next().await?;
-        let now = Instant::now(); // tidy: seam: tokio's clock, which the simulator drives
+        #[expect(clippy::disallowed_methods, reason = "tokio's clock, which the simulator drives")]
+        let now = Instant::now();
         if pace.is_busy(now) {
             while request.entries.is_empty()
                 && let Ok(Some(later)) = timeout_at(now + HOLD, requests.next()).await

@@ -13,8 +13,9 @@ use crate::Timing;
 pub(crate) struct Grid(Instant);
 
 impl Grid {
+    #[expect(clippy::disallowed_methods, reason = "the phase of tokio's own timers, which decides nothing")]
     pub(super) fn from_now() -> Self {
-        Self(Instant::now()) // tidy: seam: the phase of tokio's own timers, which decides nothing
+        Self(Instant::now())
     }
 
     pub(crate) fn every(self, period: Duration) -> Interval {

@@ -99,8 +99,9 @@ pub(super) fn watch(
     .boxed()
 }
 
+#[expect(clippy::disallowed_methods, reason = "tokio's clock, which the simulator drives")]
 fn now() -> Instant {
-    Instant::now() // tidy: seam: tokio's clock, which the simulator drives
+    Instant::now()
 }
 
 impl Watcher {

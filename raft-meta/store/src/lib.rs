@@ -26,6 +26,8 @@
 //! - `state`: the `state` group's machine, which is the built-in store of grain state. It writes to an `engine`.
 //! - `group`: what a Raft group needs of the deterministic machine that it replicates.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 pub mod engine;
 pub mod group;
 pub mod history;

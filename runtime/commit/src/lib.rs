@@ -32,6 +32,7 @@
 //! | [`Lent`] | the user's grain object, while the runtime runs nothing else on it |
 //! | `BorrowedGrain` | an `Active` with its `Lent`: runs turns that can be rolled back |
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 

@@ -4,6 +4,8 @@
 //! What a call's failure says about its turn is kept over the wire: `ran()` is `No` only where the
 //! platform said so or the request surely never left this process; all else is `Unknown`.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 mod client;
 mod dial;
 mod endpoint;

@@ -3,6 +3,8 @@
 //!
 //! `benches/peers` compiles this file too, so it must not use Millet.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
+
 use std::{io, thread, time::Duration};
 
 #[global_allocator]
@@ -32,7 +34,7 @@ pub fn start() -> io::Result<()> {
             mi_collect(true);
         }
     };
-    // tidy: seam: the thread belongs to the process, and no simulated node has it
+    #[expect(clippy::disallowed_methods, reason = "the thread belongs to the process, and no simulated node has it")]
     thread::Builder::new().name("millet-purge".into()).spawn(purge).map(drop)
 }
 

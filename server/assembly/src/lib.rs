@@ -1,6 +1,7 @@
 //! Puts a node together from the runtime, the stores and the ports. Programs name all of this through the package
 //! `millet` or `millet-lite`.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 #![cfg_attr(not(feature = "tls"), allow(unused, reason = "only the parts that are left out use it"))]
 
 pub mod adapters;

@@ -1,5 +1,6 @@
 //! The attributes `#[grain]` and `#[event]`, and `#[derive(Grain)]`: thin doors to `millet_stub_gen`.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 

@@ -53,14 +53,13 @@ pub(crate) struct Watch {
 /// Starts tasks on the tokio runtime of the turn that asks. A watching task ends with its last [`Watch`].
 pub(crate) struct CurrentRuntime;
 
+#[expect(clippy::disallowed_methods, reason = "a node passes the spawner of its World instead")]
 impl Spawner for CurrentRuntime {
     fn spawn(&self, _: &'static str, task: BoxFuture<'static, ()>) {
-        // tidy: seam: only for a runtime that a program builds itself; a node passes the spawner of its World
         drop(tokio::spawn(task));
     }
 
     fn spawn_blocking(&self, _: &'static str, work: Box<dyn FnOnce() + Send>) {
-        // tidy: seam: as in `spawn`
         drop(tokio::task::spawn_blocking(work));
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! `ports` is the table of a node's ports. `names` maps environment variables to settings.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
 #![cfg(not(doctest))]
 

@@ -23,30 +23,15 @@ const INSIDE: &[&str] = &[
     "codec",
     "admin",
     "postgres",
-    "world/src/config",
 ];
 
-/// Where the outside world is touched, and why.
-const OUTSIDE: &[(&str, &str)] = &[("stub-gen/src", "runs in build scripts, never in a node")];
+/// It runs in build scripts, never in a node.
+const OUTSIDE: [&str; 2] = ["stub-gen/src", "raft-meta/histogram"];
+/// The one module of `world` that runs inside it.
+const SETTINGS: &str = "world/src/config/mod.rs";
 
-/// What only the World may name, and the trait that stands for it.
-const SEAMS: &[(&str, &str)] = &[
-    ("Instant::now", "core::clock::Clock"),
-    ("SystemTime::now", "core::clock::Clock"),
-    ("tokio::net", "the World's Net"),
-    ("std::net::TcpListener", "the World's Net"),
-    ("std::net::TcpStream", "the World's Net"),
-    ("std::fs", "core::world::Disk"),
-    ("tokio::fs", "core::world::Disk"),
-    ("thread::spawn", "core::world::Threads"),
-    ("thread::Builder", "core::world::Threads"),
-    ("tokio::spawn", "core::world::Spawner"),
-    ("tokio::task::spawn", "core::world::Spawner"),
-    ("spawn_local", "core::world::Spawner"),
-    ("thread_rng", "core::world::Entropy"),
-    ("rand::rng", "core::world::Entropy"),
-    ("getrandom", "core::world::Entropy"),
-];
+/// What makes clippy refuse the calls that `clippy.toml` lists.
+const LINT: &str = "#![cfg_attr(not(test), deny(clippy::disallowed_methods";
 
 /// Who may name a library.
 struct Named {
@@ -106,16 +91,12 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
 }
 
 fn world(source: &Source, found: &mut Vec<Finding>) {
-    let inside = INSIDE.iter().any(|folder| within(source.path, folder));
-    if !inside || OUTSIDE.iter().any(|(place, _)| within(source.path, place)) {
-        return;
-    }
-    for (line, code) in source.product_lines() {
-        for (name, instead) in SEAMS {
-            if names(code, name) && !source.is_waived(line, "seam") {
-                found.push(source.finding(line, format!("{name} outside the World; use {instead}")));
-            }
-        }
+    let path = source.path;
+    let is_root = path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs") || path.contains("/src/bin/");
+    let is_in = |folders: &[&str]| folders.iter().any(|folder| within(path, folder));
+    let is_inside = is_in(INSIDE) && !is_in(&OUTSIDE);
+    if (is_root && is_inside || path == SETTINGS) && !source.raw.iter().any(|line| line.starts_with(LINT)) {
+        found.push(Finding::new(path, format!("runs inside the World, so it needs {LINT}, …))]")));
     }
 }
 
@@ -154,28 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn every_seam_is_found_in_product_code() {
-        for (name, _) in SEAMS {
-            let found = says("runtime/src/turn.rs", &format!("fn f() {{ let x = {name}(); }}\n"));
-            assert!(!found.is_empty(), "{name} went unseen");
+    fn a_crate_inside_the_world_must_turn_the_lint_on() {
+        for root in ["runtime/commit/src/lib.rs", "server/src/main.rs", SETTINGS] {
+            assert_eq!(says(root, &format!("// {LINT}))]\n")).len(), 1, "{root}");
+            assert!(says(root, &format!("{LINT}))]\n")).is_empty(), "{root}");
         }
-    }
-
-    #[test]
-    fn the_world_and_tests_may_touch_the_outside() {
-        let text = "fn f() { std::fs::read(x); }\n";
-        assert_eq!(says("server/src/node.rs", text).len(), 1);
-        assert!(says("world/src/disk.rs", text).is_empty());
-        assert!(says("server/tests/demo.rs", text).is_empty());
-        assert!(says("server/src/node.rs", &format!("#[cfg(test)]\nmod tests {{\n{text}}}\n")).is_empty());
-        assert!(says("samples/realm/src/main.rs", text).is_empty());
-    }
-
-    #[test]
-    fn a_seam_named_in_a_comment_or_a_message_is_no_breach() {
-        assert!(
-            says("core/src/clock.rs", "// never Instant::now\nconst A: &str = \"std::fs\";\n").is_empty()
-        );
+        for other in ["runtime/src/turn.rs", "world/src/lib.rs", "stub-gen/src/lib.rs", "ctl/src/main.rs"] {
+            assert!(says(other, "").is_empty(), "{other}");
+        }
     }
 
     #[test]

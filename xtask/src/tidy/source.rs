@@ -260,6 +260,6 @@ mod tests {
         );
         assert!(source.is_waived(2, "sleep"));
         assert!(!source.is_waived(3, "sleep"));
-        assert!(!source.is_waived(2, "seam"));
+        assert!(!source.is_waived(2, "other"));
     }
 }
