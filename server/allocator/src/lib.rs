@@ -34,7 +34,10 @@ pub fn start() -> io::Result<()> {
             mi_collect(true);
         }
     };
-    #[expect(clippy::disallowed_methods, reason = "the thread belongs to the process, and no simulated node has it")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the thread belongs to the process, and no simulated node has it"
+    )]
     thread::Builder::new().name("millet-purge".into()).spawn(purge).map(drop)
 }
 

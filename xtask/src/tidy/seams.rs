@@ -92,7 +92,8 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
 
 fn world(source: &Source, found: &mut Vec<Finding>) {
     let path = source.path;
-    let is_root = path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs") || path.contains("/src/bin/");
+    let is_root =
+        path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs") || path.contains("/src/bin/");
     let is_in = |folders: &[&str]| folders.iter().any(|folder| within(path, folder));
     let is_inside = is_in(INSIDE) && !is_in(&OUTSIDE);
     if (is_root && is_inside || path == SETTINGS) && !source.raw.iter().any(|line| line.starts_with(LINT)) {
