@@ -1,10 +1,11 @@
 //! For long commands: a progress line, and patience with errors that pass.
 
 use std::{
-    io::{self, IsTerminal as _, Write as _},
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
+use indicatif::{ProgressBar, ProgressStyle};
 use millet_core::{limits, wait::Backoff};
 use tonic::{Code, Response, Status};
 
@@ -24,6 +25,11 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A node ends a request earlier.
 const ANSWER_WITHIN: Duration = limits::MAX_DEADLINE.saturating_add(Duration::from_secs(5));
 
+/// The terminal's last line, cut to its width. It is hidden where standard error is no terminal.
+static LINE: LazyLock<ProgressBar> = LazyLock::new(|| {
+    ProgressBar::no_length().with_style(ProgressStyle::with_template("{wide_msg}").expect("a valid template"))
+});
+
 /// A line on standard error. A terminal loses it when this is dropped.
 pub struct Progress {
     logged: Instant,
@@ -40,7 +46,12 @@ impl Progress {
     }
 
     pub fn show(&mut self, line: &str) {
-        if !replace_line(line) && self.logged.elapsed() >= LOG_EVERY {
+        if !LINE.is_hidden() {
+            if LINE.is_finished() {
+                LINE.reset();
+            }
+            LINE.set_message(clean(line));
+        } else if self.logged.elapsed() >= LOG_EVERY {
             tell(&clean(line));
             self.logged = Instant::now();
         }
@@ -49,7 +60,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        replace_line("");
+        LINE.finish_and_clear();
     }
 }
 
@@ -80,11 +91,6 @@ where
     }
 }
 
-/// False if there is no terminal.
-fn replace_line(line: &str) -> bool {
-    io::stderr().is_terminal() && write!(io::stderr(), "\r\x1b[K{}", clean(line)).is_ok()
-}
-
 /// The answer to one request.
 pub async fn once<T>(answer: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
     let answer = tokio::time::timeout(ANSWER_WITHIN, answer).await;
@@ -100,7 +106,7 @@ pub async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<Response<T>, Stat
             answer => return answer,
         };
         if told.as_ref() != Some(&why) {
-            replace_line("");
+            LINE.finish_and_clear();
             tell(&format!("trying again: {why}"));
             told = Some(why);
         }

@@ -1,9 +1,10 @@
-//! `milletctl top` on a terminal of its own: it draws, `q` and ctrl-c end it, and the terminal is given back as
-//! it was.
+//! `milletctl` on a terminal of its own. `top` draws, `q` and ctrl-c end it, and the terminal is given back as it was.
+//! A long command shows a progress line.
 
 use std::{
     fs::File,
     io::{Read as _, Write as _},
+    process::Stdio,
     sync::mpsc::{Receiver, sync_channel},
     time::Instant,
 };
@@ -13,7 +14,7 @@ use rustix::{
     fs::{Mode, OFlags, open},
     process::{Pid, Signal, kill_process},
     pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
-    termios::{LocalModes, tcgetattr},
+    termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize},
 };
 use tokio::process::Child;
 
@@ -108,4 +109,18 @@ async fn ctrl_c_gives_the_terminal_back_as_well() {
     assert_eq!(ends(&mut child).await, Some(130));
     desk.until("\x1b[?1049l");
     assert!(!desk.is_quiet(), "as it was");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_progress_line_is_cut_to_the_terminal_and_erased_at_the_end() {
+    let (home, admin) = (tempfile::tempdir().expect("a folder"), fake::start().await);
+    let mut desk = Desk::new();
+    tcsetwinsize(&desk.terminal, Winsize { ws_row: 24, ws_col: 17, ws_xpixel: 0, ws_ypixel: 0 })
+        .expect("a size");
+    let mut command = program(home.path());
+    command.args(["store", "move", "--yes", "--admin", &admin]).env("TERM", "xterm");
+    command.stdout(Stdio::null()).stderr(desk.terminal.try_clone().expect("one more"));
+    assert_eq!(ends(&mut command.spawn().expect("it runs")).await, Some(0));
+    desk.until("no longer holds the state");
+    assert!(desk.seen.contains("moved 1200 states\r\x1b[2K"), "{:?}", desk.seen);
 }
