@@ -139,14 +139,19 @@ impl AnyRef {
         now: BootTime,
         one_way: bool,
     ) -> Result<(RequestId, BootTime, Trail), PlatformError> {
-        let mut trail = match self.origin.is_none() && self.context.is_empty() {
-            true => Trail::default(),
-            false => self.trail(to, method.shared, one_way).map_err(|kind| {
-                // It has had its position.
-                self.origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
-                to.refused(kind)
-            })?,
+        let refused = |kind| {
+            // It has had its position.
+            self.origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
+            to.refused(kind)
         };
+        let mut trail = match (&self.origin, self.context.is_empty()) {
+            (None, true) => Trail::default(),
+            (Some(origin), true) if !one_way => origin.trail.clone(),
+            _ => self.new_trail(one_way).map_err(refused)?,
+        };
+        if let Some(origin) = self.origin.as_ref().filter(|_| !one_way) {
+            check_chain(origin.trail.chain(), to.ty, to.key, method.shared).map_err(refused)?;
+        }
         let request = match &self.origin {
             Some(origin) => origin.next_request((to.ty, to.key, method.id), method.shared, &mut trail, now),
             None => {
@@ -169,18 +174,10 @@ impl AnyRef {
     }
 
     /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.
-    fn trail(&self, to: Target<'_>, shared: bool, one_way: bool) -> Result<Trail, ErrorKind> {
+    fn new_trail(&self, one_way: bool) -> Result<Trail, ErrorKind> {
         let inherited = self.origin.as_ref().map(|origin| &origin.trail);
-        let context = merged(inherited.and_then(Trail::context), &self.context)?;
-        let Some(inherited) = inherited.filter(|_| !one_way) else {
-            return Ok(Trail::new(Chain(None), context));
-        };
-        check_chain(inherited.chain(), to.ty, to.key, shared)?;
-        Ok(if self.context.is_empty() {
-            inherited.clone()
-        } else {
-            Trail::new(inherited.chain().clone(), context)
-        })
+        let chain = inherited.filter(|_| !one_way).map_or(Chain(None), |trail| trail.chain().clone());
+        Ok(Trail::new(chain, merged(inherited.and_then(Trail::context), &self.context)?))
     }
 
     /// A call made by an activation is an output of it: it leaves only under a valid lease.
