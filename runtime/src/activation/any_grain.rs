@@ -9,7 +9,7 @@ use std::{any::Any, sync::Arc};
 use millet_commit::fields::field::Visitor;
 use millet_core::{BootTime, BoxFuture, Key};
 
-use super::{any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
+use super::{Batch, any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
 use crate::calling::{message::Message, service::ServiceTable};
 
 /// A piece of work that runs as an exclusive turn.
@@ -24,6 +24,8 @@ pub(crate) type Fire =
 pub(crate) trait AnyGrain: Any + Send + Sync {
     fn write<'a>(&'a mut self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
     fn read<'a>(&'a self, ctx: &'a AnyCtx, message: Box<Message>) -> BoxFuture<'a, ()>;
+    /// Runs turns for as long as `turns` has plain ones. One future holds each method's in turn.
+    fn write_each<'a>(&'a mut self, turns: &'a mut dyn PlainTurns) -> BoxFuture<'a, ()>;
     /// The run of an exclusive turn that finds the grain idle. Its future holds the method's, which saves an allocation.
     fn run_alone(
         self: Box<Self>,
@@ -38,6 +40,14 @@ pub(crate) trait AnyGrain: Any + Send + Sync {
     fn deactivate<'a>(&'a mut self, ctx: &'a AnyCtx, why: EndReason) -> BoxFuture<'a, ()>;
     fn pack_memory(&mut self, memory: &mut PackedMemory) -> Result<(), String>;
     fn unpack_memory(&mut self, memory: &PackedMemory) -> Result<(), String>;
+}
+
+/// Exclusive turns with nothing around them that follow one another in a run.
+pub(crate) trait PlainTurns: Send {
+    /// The turn that is due, and the messages that wait behind it.
+    fn current(&mut self) -> (&AnyCtx, &mut Message, &mut Batch);
+    /// Ends that turn, whose method has taken the message's contents. True if another plain turn is due.
+    fn goes_on(&mut self, has_panicked: bool) -> bool;
 }
 
 /// A new grain, and the states that it has declared.

@@ -109,7 +109,7 @@ impl Activation {
 
     /// Refuses waiting calls if the session is frozen. A new message then wakes the run.
     #[inline(never)]
-    fn watch_mailbox(&self, waker: &Waker) {
+    pub(crate) fn watch_mailbox(&self, waker: &Waker) {
         let calls = |act: &Self| {
             act.more_readers(waker, |returned, queue| take_out(returned, queue, &Header::is_call))
         };

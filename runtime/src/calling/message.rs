@@ -1,6 +1,6 @@
 //! A message, and the check that keeps a call chain from waiting for itself.
 
-use std::{collections::VecDeque, fmt, ops::DerefMut, time::Duration};
+use std::{any::Any, collections::VecDeque, fmt, ops::DerefMut, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInfo, PlatformError, limits};
@@ -8,6 +8,7 @@ use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInf
 use super::{
     erased::{AnyValue, take},
     header::Header,
+    spares,
 };
 use crate::tasks::RunGroup;
 
@@ -41,6 +42,13 @@ impl Message {
         local: Option<&'static LocalSender>,
         msg: T,
     ) -> Box<Self> {
+        if let Some(mut spare) = spares::take()
+            && let Some(empty @ None) = <dyn Any>::downcast_mut(&mut spare.msg)
+        {
+            *empty = Some(msg);
+            (spare.info, spare.local) = (info, local);
+            return spare;
+        }
         // Allocated first, so that it is built in its place and not copied there.
         let place = Box::new_uninit();
         let message = Box::write(place, Message { header: Header::BLANK, info, local, msg: Some(msg) });
@@ -127,18 +135,21 @@ impl fmt::Display for Blocker {
 
 /// Refuses a call that would wait for itself: a grain that already waits in the chain may be called
 /// again only if all its frames and the new turn are shared; and chains end at [`limits::CHAIN_FRAMES`].
+#[inline]
 pub(crate) fn check_chain(chain: &Chain, ty: &GrainType, key: &Key, shared: bool) -> Result<(), ErrorKind> {
     let frames = chain.frames();
     let waits = frames.iter().any(|f| f.grain.key == *key && f.grain.ty == *ty && !(f.shared && shared));
-    if !waits && frames.len() < limits::CHAIN_FRAMES {
-        return Ok(());
-    }
-    let mut shown: String = frames.iter().map(|f| format!("{} -> ", f.grain)).collect();
+    if !waits && frames.len() < limits::CHAIN_FRAMES { Ok(()) } else { Err(cycle(chain, ty, key, waits)) }
+}
+
+#[cold]
+fn cycle(chain: &Chain, ty: &GrainType, key: &Key, waits: bool) -> ErrorKind {
+    let mut shown: String = chain.frames().iter().map(|f| format!("{} -> ", f.grain)).collect();
     shown += &GrainId::new(ty.clone(), key.clone()).to_string();
     if !waits {
         shown += &format!(" (deeper than {} calls)", limits::CHAIN_FRAMES);
     }
-    Err(ErrorKind::CallCycle { chain: shown })
+    ErrorKind::CallCycle { chain: shown }
 }
 
 /// Whether this grain already waits in the chain. Such a shared call must not queue behind an exclusive one.

@@ -2,15 +2,15 @@
 
 use std::pin::pin;
 
-use millet_commit::fields::field::Visitor;
+use millet_commit::fields::field::{Field, Visitor};
 use millet_core::{BootTime, BoxFuture, Key};
 
-use super::{run::after_first_turn, turn::ExclusiveTurn};
+use super::{run::after_first_turn, turn::PlainTurn};
 use crate::{
     Create, Ctx, Dispatch, EndReason, Grain, PackedMemory, Persist,
     activation::{
         any_ctx::AnyCtx,
-        any_grain::{AnyGrain, GrainTable, Made},
+        any_grain::{AnyGrain, GrainTable, Made, PlainTurns},
         source::Source,
     },
     calling::{erased::take, message::Message, service::ServiceTable},
@@ -31,9 +31,24 @@ fn create<G: Grain>(key: &Key, source: &dyn Source) -> Made {
 
 impl<G: Grain> AnyGrain for G {
     fn write<'a>(&'a mut self, ctx: &'a AnyCtx, mut message: Box<Message>) -> BoxFuture<'a, ()> {
+        pinned(Box::new(G::Service::write(self, Ctx::of(ctx), take(&mut message.msg))))
+    }
+
+    fn write_each<'a>(&'a mut self, turns: &'a mut dyn PlainTurns) -> BoxFuture<'a, ()> {
         // Allocated first, so that the future is built in its place and not copied there.
         let place = Box::new_uninit();
-        let future = Box::write(place, G::Service::write(self, Ctx::of(ctx), take(&mut message.msg)));
+        let future = Box::write(place, async move {
+            loop {
+                let has_panicked = {
+                    let (ctx, message, batch) = turns.current();
+                    let method = pin!(G::Service::write(&mut *self, Ctx::of(ctx), take(&mut message.msg)));
+                    PlainTurn::new(ctx, method, message.info.name, Some(batch)).await
+                };
+                if !turns.goes_on(has_panicked) {
+                    return;
+                }
+            }
+        });
         pinned(future)
     }
 
@@ -54,7 +69,7 @@ impl<G: Grain> AnyGrain for G {
         let future = Box::write(place, async move {
             let has_panicked = {
                 let method = pin!(G::Service::write(&mut *self, Ctx::of(&ctx), msg));
-                ExclusiveTurn::alone(&ctx, method, name).await
+                PlainTurn::new(&ctx, method, name, None).await
             };
             if let Some(rest) = after_first_turn(ctx, self, has_panicked, (name, began)) {
                 rest.await;
@@ -71,7 +86,7 @@ impl<G: Grain> AnyGrain for G {
     #[inline]
     fn is_dirty(&mut self) -> bool {
         let mut is_dirty = false;
-        Grain::persist(self, &mut Persist(&mut |field| is_dirty |= needs_save(field)));
+        Grain::persist(self, &mut Persist(&mut noting_dirty(&mut is_dirty)));
         is_dirty
     }
 
@@ -90,6 +105,12 @@ impl<G: Grain> AnyGrain for G {
     fn unpack_memory(&mut self, memory: &PackedMemory) -> Result<(), String> {
         Grain::unpack_memory(self, memory)
     }
+}
+
+/// A closure within the `impl` would be compiled again for each grain type.
+#[inline(always)]
+fn noting_dirty(is_dirty: &mut bool) -> impl FnMut(&mut dyn Field) {
+    |field| *is_dirty |= needs_save(field)
 }
 
 #[inline(always)]

@@ -1,9 +1,10 @@
-//! Runs the messages of an activation. `schedule` decides the next step, `run` carries it out, and `turn` calls the
-//! grain's method. `readers` overlaps shared turns, `system_queue` runs timers and continuations, `traced` opens spans.
-//! `around` has what surrounds a method. `lent` runs the turns of transactions, inboxes and requests with an id.
-//! `erase` is all of this that is compiled again for each grain type.
+//! Runs the messages of an activation. `run` starts a run, `schedule` decides its next step, `drain` carries that
+//! out, and `turn` calls the grain's method. `readers` overlaps shared turns, `system_queue` runs timers and
+//! continuations, `traced` opens spans. `around` has what surrounds a method. `lent` runs the turns of transactions,
+//! inboxes and requests with an id. `erase` is all of this that is compiled again for each grain type.
 
 mod around;
+mod drain;
 mod erase;
 mod lent;
 pub(crate) mod readers;

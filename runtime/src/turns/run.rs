@@ -23,7 +23,7 @@
 //! | sender outside the node's tokio runtime | `start_away` → `start_here` | none: it protects timers |
 //! | the grain is busy | no new run: `turns` takes the message | `tell`, `overload` |
 //!
-//! `later` picks `first_turn` for a call, `first_run` without a grain, else `run`. Further turns run in `turns`.
+//! `later` picks `first_turn` for a call, `first_run` without a grain, else `run`. Further turns run in `drain::turns`.
 //! A single call skips that loop. Both run the bodies of `turn`. For a plain exclusive turn, `first_turn` takes the grain's
 //! own `run_alone`.
 
@@ -34,25 +34,18 @@ use std::{
     task::{Context, Waker},
 };
 
-use millet_core::{BootTime, BoxFuture, RequestId, limits, wait::yield_once, world::Spawner};
+use millet_core::{BootTime, BoxFuture, RequestId, limits, world::Spawner};
 
 use super::{
     around::Around,
+    drain::turns,
     readers::readers,
-    schedule::{LastTurn, Schedule, Step},
-    system_queue::{system_queue, timer_turn},
-    turn::{ExclusiveTurn, ended, may_run, read_turn, refuse, shared_turn, write},
+    system_queue::timer_turn,
+    turn::{ExclusiveTurn, ended, may_run, shared_turn, write},
 };
 use crate::{
     EndReason,
-    activation::{
-        Activation, Batch, Runs,
-        any_ctx::AnyCtx,
-        any_grain::AnyGrain,
-        fence::{watching_mailbox, why_lease_ended},
-        flags::Flag,
-        queues::Next,
-    },
+    activation::{Activation, Batch, Runs, any_ctx::AnyCtx, any_grain::AnyGrain, fence::watching_mailbox},
     calling::{
         header::Header,
         message::{FirstPoll, IntoBox, Message},
@@ -65,10 +58,6 @@ use crate::{
     },
     tasks::{DEPTH, note_woken_task},
 };
-
-/// The length of [`Step::Gather`]: about ten microseconds. Without it, a stream of tells from another core took up to
-/// twice as long. A yield in its place gains nothing, because it wakes another thread.
-const GATHER_SPINS: u32 = 512;
 
 impl Runs for Activation {
     /// The first poll may happen here. What is not ready then goes to the spawner.
@@ -346,88 +335,4 @@ async fn first_run(act: Arc<Activation>, mut first: Option<Box<Message>>, progre
         }
         (Ok((g, _)), first) => Box::pin(run(act, g, first)).await,
     }
-}
-
-/// Carries out the steps of [`Schedule`] until both queues are empty or the activation ends.
-async fn turns(mut ctx: AnyCtx, mut g: Box<dyn AnyGrain>, mut batch: Batch, last: LastTurn) {
-    let mut schedule = Schedule::after(last);
-    let end = loop {
-        let act = ctx.activation();
-        match schedule.next(act.flags.has_system_work(), !batch.is_empty()) {
-            Step::Yield => tokio::task::yield_now().await,
-            Step::Gather => (0..GATHER_SPINS).for_each(|_| std::hint::spin_loop()),
-            Step::SendReply => yield_once().await,
-            Step::System => {
-                act.return_to_mailbox(&mut batch);
-                if let Err(end) =
-                    watching_mailbox(act, Box::pin(system_queue(act, &mut *g)).as_mut(), || ()).await
-                {
-                    break end;
-                }
-            }
-            Step::Refill { .. } if act.flags.has(Flag::EndWhenIdle) && act.may_be_collected(0, 0) => {
-                break EndReason::Requested;
-            }
-            Step::Refill { linger } => match act.refill(g, &mut batch, linger) {
-                Next::Idle => return,
-                Next::More(back) => g = back,
-                Next::Nothing(back) => {
-                    g = back;
-                    yield_once().await;
-                }
-            },
-            Step::Message => {
-                let Some(mut message) = batch.pop_front() else { continue };
-                if let Some(stored) = act.commits_before(Some(message.info.id)) {
-                    batch.push_front(message);
-                    act.return_to_mailbox(&mut batch);
-                    if watching_mailbox(act, stored, || ()).await.is_err() {
-                        break EndReason::SaveFailed;
-                    }
-                    schedule.waited();
-                    continue;
-                }
-                act.note_taken(batch.len());
-                let now = act.host.deps.clock.boottime();
-                if let Err(why) = act.lease_status_at(now).admits(now, message.header.deadline) {
-                    let Some(message) = refuse(act, message, why, schedule.last_turn, now) else {
-                        continue;
-                    };
-                    batch.push_front(message);
-                    break why_lease_ended(act);
-                }
-                let info = message.info;
-                if act.mark_turn(info.id, &mut message.header, now)
-                    && let Some(hooks) = &act.host.hooks
-                    && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
-                {
-                    act.between_turns();
-                    act.refuse(message, denial);
-                    continue;
-                }
-                schedule.started(info.name, now, message.header.one_way, message.header.wakes_a_lane());
-                let panicked = if info.shared {
-                    let lead = pin!(read_turn(act, &*g, message));
-                    watching_mailbox(act, pin!(readers(act, &*g, lead, &mut batch)), || ()).await
-                } else {
-                    let around = Around::begin(act, &mut message.header, info.name);
-                    ctx.next(message.header.take());
-                    let act = ctx.activation();
-                    let mut method = write(&ctx, &mut *g, message);
-                    let turn = ExclusiveTurn {
-                        ctx: &ctx,
-                        method: method.as_mut(),
-                        around: around.as_deref(),
-                        name: info.name,
-                    };
-                    watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
-                };
-                if let Some(end) = ended(ctx.activation(), panicked) {
-                    break end;
-                }
-            }
-        }
-    };
-    ctx.activation().return_to_mailbox(&mut batch);
-    Box::pin(end::deactivate(ctx.activation(), g, end)).await;
 }

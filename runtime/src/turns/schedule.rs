@@ -1,4 +1,4 @@
-//! What a run does next. Pure: `run` says what waits, and carries the step out.
+//! What a run does next. Pure: `drain` says what waits, and carries the step out.
 
 use std::{ops::Range, time::Duration};
 

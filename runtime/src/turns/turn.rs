@@ -15,11 +15,7 @@ use super::{around::Around, schedule::LastTurn};
 use crate::{
     EndReason,
     activation::{
-        Activation,
-        any_ctx::AnyCtx,
-        any_grain::AnyGrain,
-        fence::{watching_mailbox, why_lease_ended},
-        flags::Flag,
+        Activation, Batch, any_ctx::AnyCtx, any_grain::AnyGrain, fence::why_lease_ended, flags::Flag,
         panics::answer_panic,
     },
     calling::{
@@ -125,18 +121,6 @@ pub(super) struct ExclusiveTurn<'a> {
     pub(super) name: &'static str,
 }
 
-impl<'a> ExclusiveTurn<'a> {
-    /// The only turn of its run so far, with nothing around it. It looks after the mailbox while it waits.
-    #[inline(always)]
-    pub(super) fn alone(
-        ctx: &'a AnyCtx,
-        method: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
-        name: &'static str,
-    ) -> impl Future<Output = bool> + Send {
-        watching_mailbox(ctx.activation(), Self { ctx, method, around: None, name }, || ())
-    }
-}
-
 impl Future for ExclusiveTurn<'_> {
     type Output = bool;
 
@@ -152,6 +136,43 @@ impl Future for ExclusiveTurn<'_> {
             }
         };
         polled.map(|ended| has_panicked(self.ctx, ended, self.name))
+    }
+}
+
+/// An exclusive turn with nothing around it. While it waits, it looks after the mailbox as `watching_mailbox` does, whose
+/// closures the compiler does not inline in a crate with several grains.
+pub(super) struct PlainTurn<'a> {
+    turn: ExclusiveTurn<'a>,
+    /// The messages behind it that its run has taken. They go back to the mailbox when it waits.
+    batch: Option<&'a mut Batch>,
+}
+
+impl<'a> PlainTurn<'a> {
+    #[inline(always)]
+    pub(super) fn new(
+        ctx: &'a AnyCtx,
+        method: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
+        name: &'static str,
+        batch: Option<&'a mut Batch>,
+    ) -> Self {
+        Self { turn: ExclusiveTurn { ctx, method, around: None, name }, batch }
+    }
+}
+
+impl Future for PlainTurn<'_> {
+    type Output = bool;
+
+    #[inline(always)]
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<bool> {
+        let polled = Pin::new(&mut self.turn).poll(cx);
+        if polled.is_pending() {
+            let act = self.turn.ctx.activation();
+            if let Some(batch) = &mut self.batch {
+                act.return_to_mailbox(batch);
+            }
+            act.watch_mailbox(cx.waker());
+        }
+        polled
     }
 }
 
