@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, fmt};
 
 use crate::{
     history::{End, History, Value},
-    program::{Kind, Method, Program, Step},
+    program::{Flow, Kind, Method, Program, Step},
 };
 
 /// What every campaign must have seen, by group. So it must every method and every kind of grain.
 const REQUIRED: &[(&str, &[&str])] = &[
     ("step", &["Add", "RemoveOldest", "Clear", "Save", "Read", "Publish", "SequenceId", "NewId", "Effect"]),
-    ("turn by", &["Call", "DetachedCall", "Send", "SendAfterMs", "Reminder"]),
+    ("turn by", &["Call", "DetachedCall", "Send", "SendAfterMs", "Reminder", "Timer"]),
     ("retry of", &["Call", "Send", "SendAfterMs", "Reminder"]),
     ("end", &["Ok", "OwnError", "PlatformError", "Panic", "Cut"]),
     ("fault", &["CrashBefore", "CrashAfter", "LoseRequest", "LoseAnswer", "full inbox refused a commit"]),
@@ -19,7 +19,7 @@ const REQUIRED: &[(&str, &[&str])] = &[
         "seen",
         &["stored answer", "failed send", "parked message", "topic message", "new argument", "joined turn"],
     ),
-    ("seen", &["retry with other calls"]),
+    ("seen", &["retry with other calls", "parallel calls", "parallel calls in a transaction"]),
     ("sweep", &["crash points that struck"]),
     ("model", &["turn proved stored", "turn proved lost", "program without excuse for errors"]),
 ];
@@ -62,6 +62,10 @@ impl Counts {
             let calls = |turn| history.acts_of(turn).filter_map(|act| Some(act.callee()?.id));
             let differs = calls(id).zip(calls(history.tries(turn.cause)[0])).any(|(now, first)| now != first);
             self.add("seen: retry with other calls", differs.into());
+            if turn.end == End::Ok && turn.script.steps.iter().any(is_parallel) {
+                self.add("seen: parallel calls", 1);
+                self.add("seen: parallel calls in a transaction", history.in_transaction(id).into());
+            }
             self.add("seen: new argument", turn.has_new_argument.into());
             self.add("seen: joined turn", history.joined(id).is_some().into());
             if let End::PlatformError(error) = &turn.end {
@@ -93,6 +97,10 @@ impl Counts {
         let kinds = Kind::ALL.map(|kind| variant("grain", kind));
         named.chain(methods.filter(|_| !is_contest)).chain(kinds).filter(|name| self.of(name) == 0).collect()
     }
+}
+
+fn is_parallel(step: &Step) -> bool {
+    matches!(step, Step::Block(Flow::Parallel, calls) if calls.len() > 1)
 }
 
 /// The name under which an enum's variant is counted.

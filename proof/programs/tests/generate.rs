@@ -35,6 +35,7 @@ const STEPS: &[(u32, Maker)] = &[
     (10, |g, at| g.invoke(Via::Send, at)),
     (4, Generator::timed_send),
     (2, Generator::reminder),
+    (3, |g, at| if at.in_transaction { None } else { g.invoke(Via::Timer, at) }),
     (2, |_, _| Some(Step::Publish)),
     (2, |_, _| Some(Step::SequenceId)),
     (1, |_, _| Some(Step::NewId)),
@@ -44,6 +45,7 @@ const STEPS: &[(u32, Maker)] = &[
     (4, |g, _| Some(g.failure())),
     (8, Generator::block),
     (20, Generator::unsteady_calls),
+    (6, Generator::parallel_calls),
 ];
 
 struct Generator {
@@ -186,7 +188,7 @@ impl Generator {
             Via::Call | Via::DetachedCall if at.grain + 1 == GRAINS => return None,
             Via::Call | Via::DetachedCall => self.random.random_range(at.grain + 1..GRAINS),
             Via::Send | Via::SendAfterMs(_) => self.pick(&[0, 0, 1, 1, 2, 3]),
-            Via::Reminder { .. } => at.grain,
+            Via::Reminder { .. } | Via::Timer => at.grain,
         };
         self.scripts_left = self.scripts_left.checked_sub(1)?;
         self.receivers.extend((via == Via::Send && grain != at.grain).then_some(grain));
@@ -198,7 +200,7 @@ impl Generator {
             (true, false, false) if at.is_retried && self.random.random_bool(0.4) => Method::Once,
             (true, false, false) | (false, ..) => self.first_method(),
         };
-        Some(Step::Invoke(via, self.script(grain, method, !via.is_call())))
+        Some(Step::Invoke(via, self.script(grain, method, via.is_stored())))
     }
 
     fn timed_send(&mut self, at: Place) -> Option<Step> {
@@ -233,6 +235,14 @@ impl Generator {
         let (flow, count) = self.pick(&[(Flow::AnyOrder, 2), (Flow::AnyOrder, 3), (Flow::Cached, 1)]);
         let calls: Vec<_> = (0..count).filter_map(|_| self.invoke(Via::Call, at)).collect();
         (!calls.is_empty()).then_some(Step::Block(flow, calls))
+    }
+
+    fn parallel_calls(&mut self, at: Place) -> Option<Step> {
+        if at.in_block {
+            return None;
+        }
+        let calls: Vec<_> = (0..self.pick(&[2, 3])).filter_map(|_| self.invoke(Via::Call, at)).collect();
+        (!calls.is_empty()).then_some(Step::Block(Flow::Parallel, calls))
     }
 
     /// A method that needs no transaction around it.

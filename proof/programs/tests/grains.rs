@@ -50,6 +50,13 @@ pub trait Callee: Send + Sync {
     fn has_reminders(&self) -> BoxFuture<'_, bool>;
 }
 
+/// How a grain has one of its own methods called later.
+pub enum Later {
+    Reminder(Schedule),
+    ReminderInCommit(Schedule),
+    Timer(Duration),
+}
+
 /// What the interpreter needs of a type's generated code.
 pub trait Actor: Grain {
     fn send(
@@ -60,10 +67,9 @@ pub trait Actor: Grain {
         name: String,
     ) -> Result<(), PlatformError>;
 
-    fn remind(
+    fn call_later(
         ctx: &Ctx<Self>,
-        in_commit: bool,
-        when: Schedule,
+        later: Later,
         method: Method,
         name: String,
     ) -> BoxFuture<'_, Result<(), PlatformError>>;
@@ -254,17 +260,24 @@ macro_rules! grain_type {
                     by_method!(method, to(name $(, $added)?))
                 }
 
-                fn remind(
-                    ctx: &Ctx<Self>, in_commit: bool, when: Schedule, method: Method, name: String
+                fn call_later(
+                    ctx: &Ctx<Self>, later: Later, method: Method, name: String
                 ) -> BoxFuture<'_, Result<(), PlatformError>> {
                     $(let $added = true;)?
                     macro_rules! set {
                         ($method:ident, $args:ident) => {{
                             let args = scripted::$args { name: name.clone() $(, $added)? };
-                            if !in_commit {
-                                return Box::pin(ctx.remind::<scripted::$method>(&name, args, when));
+                            match later {
+                                Later::Reminder(when) => {
+                                    return Box::pin(ctx.remind::<scripted::$method>(&name, args, when));
+                                }
+                                Later::ReminderInCommit(when) => {
+                                    ctx.reminder(name).set_in_commit::<scripted::$method>(ctx, args, when)
+                                }
+                                Later::Timer(after) => {
+                                    ctx.method_timer::<scripted::$method>(&name, args, after, None).map(drop)
+                                }
                             }
-                            ctx.reminder(name).set_in_commit::<scripted::$method>(ctx, args, when)
                         }};
                     }
                     Box::pin(std::future::ready(match method {
@@ -276,7 +289,7 @@ macro_rules! grain_type {
                         Method::ReceiptTransaction => set!(ReceiptTransaction, ReceiptTransactionArgs),
                         Method::Alias => set!(Alias, AliasArgs),
                         Method::AliasTransaction => set!(AliasTransaction, AliasTransactionArgs),
-                        Method::Reader => unreachable!("contests set no reminders"),
+                        Method::Reader => unreachable!("contests set no reminders or timers"),
                         Method::Join => unreachable!("only a call can join"),
                     }))
                 }

@@ -35,7 +35,7 @@ pub struct History {
 /// One run of a script.
 #[derive(Clone)]
 pub struct Turn {
-    /// The call, send or reminder.
+    /// The call, send, reminder or timer.
     pub cause: ActId,
     pub via: Via,
     pub script: Arc<Script>,
@@ -99,7 +99,7 @@ impl History {
         self.acts.iter().enumerate().filter_map(|(id, act)| Some((id, act.turn?, act)))
     }
 
-    /// The turns that a call, send or reminder has started.
+    /// The turns that a call, send, reminder or timer has started.
     pub fn tries(&self, cause: ActId) -> Vec<TurnId> {
         (0..self.turns.len()).filter(|turn| self.turns[*turn].cause == cause).collect()
     }

@@ -6,13 +6,13 @@ use std::{
     time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use millet::{
     counters::CounterCtx as _, prelude::*, reminders::Schedule, testing::pass, topics::TopicCtx as _,
 };
 
 use crate::{
-    grains::{Actor, CAUSE, Callee, Fields, Programs, Running, SharedFields, with_type},
+    grains::{Actor, CAUSE, Callee, Fields, Later, Programs, Running, SharedFields, with_type},
     history::{ActId, End, Error, Turn, TurnId, Value},
     program::{Build, Field, Flow, GRAINS, Script, Step, Via},
     subscriber::NEWS,
@@ -21,6 +21,7 @@ use crate::{
 /// Millet repeats a failing reminder for ever. After so many tries its turn does nothing, so that the run ends.
 const REMINDER_TRIES: usize = 2;
 const REMINDER_DELAY: Duration = Duration::from_millis(200);
+const TIMER_DELAY: Duration = Duration::from_millis(100);
 /// More than a program adds.
 const ALL_ROWS: usize = 10_000;
 
@@ -129,7 +130,29 @@ impl<G: Actor> Interpreter<'_, G> {
             Flow::Twice => self.steps(&[steps, steps].concat()).await,
             Flow::IgnoreError => self.steps(steps).await.or(Ok(())),
             Flow::MapError => self.steps(steps).await.or(Err(CallError::App(self.turn))),
+            Flow::Parallel => self.parallel(steps).await,
         }
+    }
+
+    async fn parallel(&mut self, calls: &[Step]) -> Result<(), Error> {
+        let history = &self.running.history;
+        let calls = calls.iter().map(|step| {
+            let Step::Invoke(Via::Call, script) = step else { unreachable!("only calls run side by side") };
+            let act = history.lock().begin_act(Some(self.turn), self.build, step.clone());
+            let callee = self.callee(script.grain);
+            async move {
+                let result = callee.run(script.method, call_name(script), act).await;
+                history.lock().acts[act].result = Some(result.clone().map(Value::AnswerOf));
+                result.map(drop)
+            }
+        });
+        let calls = join_all(calls);
+        calls.await.into_iter().collect()
+    }
+
+    fn callee(&self, grain: usize) -> Box<dyn Callee> {
+        let (kind, key) = (self.running.program.grains[grain], self.running.key(grain));
+        with_type!(kind, self.build, ty => Box::new(self.ctx.get::<ty::ScriptedService>(key)))
     }
 
     async fn step(&mut self, step: &Step, act: ActId) -> Result<Value, Error> {
@@ -170,17 +193,18 @@ impl<G: Actor> Interpreter<'_, G> {
         let (ctx, build, Script { grain, method, .. }) = (self.ctx, self.build, script);
         let (kind, key) = (self.running.program.grains[*grain], self.running.key(*grain));
         let (now, stored_name) = (ctx.now(), format!("<act {act}>"));
-        let callee = || -> Box<dyn Callee> {
-            with_type!(kind, build, ty => Box::new(ctx.get::<ty::ScriptedService>(key)))
-        };
         let send = |delay: Option<Duration>| {
             with_type!(kind, build, ty => ty::Scripted::send(ctx, key, delay, *method, stored_name.clone()))?;
             Ok(Value::Due(now + delay.unwrap_or_default()))
         };
         match via {
-            Via::Call => callee().run(*method, call_name(script), act).await.map(Value::AnswerOf),
+            Via::Call => {
+                let callee = self.callee(*grain);
+                callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
+            }
             Via::DetachedCall => {
-                let callee = self.access.memory().detached.entry(*grain).or_insert_with(|| callee().detach());
+                let fresh = self.callee(*grain);
+                let callee = self.access.memory().detached.entry(*grain).or_insert_with(|| fresh.detach());
                 callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
             }
             Via::Send => send(None),
@@ -188,8 +212,13 @@ impl<G: Actor> Interpreter<'_, G> {
             Via::Reminder { in_commit, repeat_on_error } => {
                 let when = Schedule::after(REMINDER_DELAY);
                 let when = if repeat_on_error { when.repeat_on_error() } else { when };
-                G::remind(ctx, in_commit, when, *method, stored_name).await?;
+                let later = if in_commit { Later::ReminderInCommit(when) } else { Later::Reminder(when) };
+                G::call_later(ctx, later, *method, stored_name).await?;
                 Ok(Value::Due(now + REMINDER_DELAY))
+            }
+            Via::Timer => {
+                G::call_later(ctx, Later::Timer(TIMER_DELAY), *method, stored_name).await?;
+                Ok(Value::Due(now + TIMER_DELAY))
             }
         }
     }

@@ -121,6 +121,8 @@ pub enum Via {
         in_commit: bool,
         repeat_on_error: bool,
     },
+    /// A method timer of the turn's own grain, which fires once.
+    Timer,
 }
 
 /// How the steps of a block run.
@@ -134,6 +136,8 @@ pub enum Flow {
     IgnoreError,
     /// An error becomes the method's own.
     MapError,
+    /// All at once, as `join_all` runs them. The steps are calls, and the first error in their order ends the turn.
+    Parallel,
 }
 
 /// A fault that aims at one program. Writes are those of its grains, counted from 0.
@@ -254,6 +258,11 @@ impl Field {
 impl Via {
     pub fn is_call(self) -> bool {
         matches!(self, Self::Call | Self::DetachedCall)
+    }
+
+    /// Whether Millet stores the work, and repeats it after a failure.
+    pub fn is_stored(self) -> bool {
+        self.is_message() || matches!(self, Self::Reminder { .. })
     }
 
     pub fn is_message(self) -> bool {

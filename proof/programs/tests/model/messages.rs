@@ -13,8 +13,11 @@ use crate::{
 impl Model<'_> {
     pub(super) fn stored_work_runs(&mut self) -> Verdict {
         let history = self.history;
-        for (id, sender, act) in history.grain_acts().filter(|(.., act)| act.callee().is_none()) {
+        for (id, sender, act) in history.grain_acts() {
             let Step::Invoke(via, script) = &act.step else { continue };
+            if !via.is_stored() {
+                continue;
+            }
             let tries = history.tries(id);
             let parked_count = history.parked.iter().filter(|(parked, _)| *parked == id).count();
             if act.step.is_send() {

@@ -9,6 +9,7 @@ mod data;
 mod messages;
 mod queue;
 mod requests;
+mod timers;
 mod turns;
 
 use std::collections::BTreeMap;
@@ -38,6 +39,8 @@ pub enum Rule {
     DirtyRead,
     /// G9: messages arrive once, in order, and not early. Reminders arrive at least once.
     Delivery,
+    /// A timer fires once and not early, unless its activation ends.
+    Timer,
     /// T16: only a message's own failures use up its tries.
     Parking,
     /// T15: no build runs a call without an argument that its sender has given.
@@ -93,6 +96,7 @@ pub fn check(case: &Case, program: &Program, history: &History, counts: &mut Cou
         model.reads_see_what_is_stored()?;
     }
     model.messages_keep_their_order()?;
+    model.timers_fire_once()?;
     model.requests_take_effect_once()?;
     model.answers_belong_to_their_request()?;
     model.repeats_get_the_first_answer()?;

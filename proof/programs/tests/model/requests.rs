@@ -22,7 +22,7 @@ struct Identity {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin {
-    /// A call from outside, a send or a reminder.
+    /// A call from outside, a send, a reminder or a timer.
     Act(ActId),
     /// All calls of this script have the same receipt.
     Receipt(usize),
@@ -116,11 +116,11 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// The request that a call, send or reminder makes. `None` where the manual does not say.
+    /// The request that a call, send, reminder or timer makes. `None` where the manual does not say.
     fn identity(&self, id: ActId) -> Option<Identity> {
         let act = &self.history.acts[id];
         let Step::Invoke(via, script) = &act.step else { return None };
-        let is_repeatable = script.method.is_once() || !via.is_call();
+        let is_repeatable = script.method.is_once() || via.is_stored();
         if via.is_call() && script.method.has_receipt() {
             return Some(Identity { origin: Origin::Receipt(script.id), path: Vec::new(), is_repeatable });
         }
