@@ -7,6 +7,7 @@ use millet::{NodeBuilder, PagedTable, Table, prelude::*, reminders::Schedule, te
 use parking_lot::Mutex;
 
 use crate::{
+    entry::Entry,
     history::{ActId, Error, History, TurnId},
     interpreter::{self, Access, Memory},
     program::{Build, Field, GRAINS, Kind, Method, Program},
@@ -30,17 +31,17 @@ pub struct Running {
 /// The stored fields of a grain of any type.
 pub struct Fields<'a> {
     /// In the order of [`Field`].
-    pub states: [&'a mut Persistent<Vec<ActId>>; 3],
-    pub table: &'a mut Table<u64, ActId>,
-    pub paged: &'a mut PagedTable<u64, ActId>,
+    pub states: [&'a mut Persistent<Vec<Entry>>; 3],
+    pub table: &'a mut Table<u64, Entry>,
+    pub paged: &'a mut PagedTable<u64, Entry>,
 }
 
 /// The same, to read.
 #[derive(Clone, Copy)]
 pub struct SharedFields<'a> {
-    pub states: [&'a Persistent<Vec<ActId>>; 3],
-    pub table: &'a Table<u64, ActId>,
-    pub paged: &'a PagedTable<u64, ActId>,
+    pub states: [&'a Persistent<Vec<Entry>>; 3],
+    pub table: &'a Table<u64, Entry>,
+    pub paged: &'a PagedTable<u64, Entry>,
 }
 
 /// A reference to a grain of any type.
@@ -127,11 +128,11 @@ macro_rules! grain_type {
             use super::*;
 
             pub struct Scripted {
-                through: Persistent<Vec<ActId>>,
-                behind: Persistent<Vec<ActId>>,
-                manual: Persistent<Vec<ActId>>,
-                table: Table<u64, ActId>,
-                paged: PagedTable<u64, ActId>,
+                through: Persistent<Vec<Entry>>,
+                behind: Persistent<Vec<Entry>>,
+                manual: Persistent<Vec<Entry>>,
+                table: Table<u64, Entry>,
+                paged: PagedTable<u64, Entry>,
                 memory: Memory,
             }
 
@@ -143,8 +144,8 @@ macro_rules! grain_type {
                 fn create(c: &mut Create<'_, Self>) -> Self {
                     Self {
                         through: c.state(Field::WriteThrough.slot()),
-                        behind: c.state::<Vec<ActId>>(Field::WriteBehind.slot()).write_behind(WRITE_BEHIND),
-                        manual: c.state::<Vec<ActId>>(Field::Manual.slot()).manual(),
+                        behind: c.state::<Vec<Entry>>(Field::WriteBehind.slot()).write_behind(WRITE_BEHIND),
+                        manual: c.state::<Vec<Entry>>(Field::Manual.slot()).manual(),
                         table: c.table(Field::Table.slot()),
                         paged: c.paged_table(Field::PagedTable.slot()),
                         memory: Memory::default(),

@@ -12,6 +12,7 @@ use millet::{
 };
 
 use crate::{
+    entry::Entry,
     grains::{Actor, CAUSE, Callee, Fields, Later, Programs, Running, SharedFields, with_type},
     history::{ActId, End, Error, Turn, TurnId, Value},
     program::{Build, Field, Flow, GRAINS, Script, Step, Via},
@@ -158,9 +159,11 @@ impl<G: Actor> Interpreter<'_, G> {
     async fn step(&mut self, step: &Step, act: ActId) -> Result<Value, Error> {
         let (ctx, access) = (self.ctx, &mut self.access);
         match step {
-            Step::Add(Field::Table) => _ = access.fields().table.insert(act as u64, act),
-            Step::Add(Field::PagedTable) => _ = access.fields().paged.insert(act as u64, act).await?,
-            Step::Add(state) => access.fields().states[*state as usize].push(act),
+            Step::Add(Field::Table) => _ = access.fields().table.insert(act as u64, Entry::of(act)),
+            Step::Add(Field::PagedTable) => {
+                _ = access.fields().paged.insert(act as u64, Entry::of(act)).await?
+            }
+            Step::Add(state) => access.fields().states[*state as usize].push(Entry::of(act)),
             Step::RemoveOldest(field) => return Ok(Value::Entries(remove_oldest(access, *field).await?)),
             Step::Clear(Field::Table) => access.fields().table.clear(),
             Step::Clear(Field::PagedTable) => access.fields().paged.clear().await?,
@@ -251,11 +254,11 @@ impl<'a> Access<'a> {
 
 async fn read(fields: SharedFields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
     Ok(match field {
-        Field::Table => fields.table.iter().map(|(_, entry)| *entry).collect(),
+        Field::Table => fields.table.iter().map(|(_, entry)| entry.act()).collect(),
         Field::PagedTable => {
-            fields.paged.range(.., ALL_ROWS).await?.into_iter().map(|(_, entry)| entry).collect()
+            fields.paged.range(.., ALL_ROWS).await?.into_iter().map(|(_, entry)| entry.act()).collect()
         }
-        state => fields.states[state as usize].to_vec(),
+        state => fields.states[state as usize].iter().map(Entry::act).collect(),
     })
 }
 

@@ -8,6 +8,7 @@
 mod campaign;
 mod contest;
 mod counts;
+mod entry;
 mod faults;
 mod generate;
 mod grains;

@@ -15,6 +15,7 @@ use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{
     counts::Counts,
+    entry::Entry,
     faults::{Faults, writes_of},
     grains::{self, Callee, Programs, Running},
     history::{History, Value},
@@ -161,7 +162,7 @@ async fn read_back(store: &dyn StateStore, running: &Running) -> History {
         .collect();
     for (grain, field) in changed {
         let id = running.grain_id(grain);
-        let entries = if field.is_table() {
+        let entries: Vec<Entry> = if field.is_table() {
             let rows = store.rows(RowRange::all(&id, field.slot())).await.unwrap().rows;
             assert!(!rows.has_more, "a program's table fits into one page");
             rows.items.iter().map(|(_, json)| serde_json::from_slice(json).unwrap()).collect()
@@ -169,7 +170,7 @@ async fn read_back(store: &dyn StateStore, running: &Running) -> History {
             let json = store.look(&id, field.slot()).await.unwrap().value;
             json.map(|json| serde_json::from_slice(&json).unwrap()).unwrap_or_default()
         };
-        history.stored.insert((grain, field), entries);
+        history.stored.insert((grain, field), entries.iter().map(Entry::act).collect());
     }
     for grain in 0..GRAINS {
         let first_parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
