@@ -33,7 +33,7 @@ pub fn run(root: &Path) -> Result<bool> {
     found.iter().for_each(|finding| eprintln!("features: {finding}"));
     if !found.is_empty() {
         eprintln!(
-            "features: name the missing ones in testkit/features/list/Cargo.toml, or in that package's dev-dependencies"
+            "features: run `cargo hakari generate`, or name the missing ones in that package's dev-dependencies"
         );
     }
     Ok(found.is_empty())
