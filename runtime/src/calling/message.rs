@@ -1,5 +1,7 @@
 //! A message, and the check that keeps a call chain from waiting for itself.
 
+pub(crate) mod spares;
+
 use std::{any::Any, collections::VecDeque, fmt, ops::DerefMut, time::Duration};
 
 use bytes::Bytes;
@@ -8,7 +10,6 @@ use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, MethodInf
 use super::{
     erased::{AnyValue, take},
     header::Header,
-    spares,
 };
 use crate::tasks::RunGroup;
 

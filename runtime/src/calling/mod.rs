@@ -3,7 +3,7 @@
 //! - The typed reference is in `refs`. Messages and results travel `erased`, and only the table of their `service` knows
 //!   their types.
 //! - `any_ref` sends a `message` with its `header` through a `binding`. `slot` packs the arguments, and `origin` is what a
-//!   nested call inherits. `spares` keeps the allocations of spent messages.
+//!   nested call inherits.
 //! - A `reply` goes to a local caller's `answer` or to a `wire_reply`, and `wait` waits for it.
 //! - `tell` sends tells to other nodes, and `receipt` answers theirs.
 //! - `detached` calls from outside a turn, `many` calls several grains at once, and `routed` finds the key in the
@@ -33,7 +33,6 @@ pub(crate) mod routed;
 pub(crate) mod service;
 #[doc(hidden)]
 pub mod slot;
-pub(crate) mod spares;
 pub(crate) mod tell;
 pub(crate) mod wait;
 pub(crate) mod wire_reply;

@@ -25,7 +25,7 @@ use crate::{
         flags::Flag,
         queues::Next,
     },
-    calling::{message::Message, spares},
+    calling::message::{Message, spares},
     checks::turn_outlives_caller,
     lifecycle::end,
 };

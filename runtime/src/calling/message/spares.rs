@@ -5,7 +5,7 @@
 
 use std::cell::RefCell;
 
-use super::message::Message;
+use super::Message;
 
 /// A thread keeps as many as a full mailbox of the default size holds.
 const MOST: usize = 1024;
