@@ -25,7 +25,7 @@ const INSIDE: &[&str] = &[
     "postgres",
 ];
 
-/// It runs in build scripts, never in a node.
+/// The first runs in build scripts, never in a node. The second is empty.
 const OUTSIDE: [&str; 2] = ["stub-gen/src", "raft-meta/histogram"];
 /// The one module of `world` that runs inside it.
 const SETTINGS: &str = "world/src/config/mod.rs";
