@@ -155,9 +155,9 @@ mod tests {
 
     #[test]
     fn tonic_is_named_by_drivers_only() {
-        assert_eq!(says("runtime/src/lib.rs", "use tonic::Status;\n").len(), 1);
-        assert_eq!(says("directory/src/lib.rs", "use tonic_health::server;\n").len(), 1);
+        assert_eq!(says("runtime/src/deps.rs", "use tonic::Status;\n").len(), 1);
+        assert_eq!(says("directory/src/trip.rs", "use tonic_health::server;\n").len(), 1);
         assert!(says("ports/src/peer/lane.rs", "use tonic::Status;\n").is_empty());
-        assert!(says("runtime/src/lib.rs", "let platonic = 1;\n").is_empty());
+        assert!(says("runtime/src/deps.rs", "let platonic = 1;\n").is_empty());
     }
 }
