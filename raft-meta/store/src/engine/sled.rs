@@ -316,10 +316,10 @@ impl SledEngine {
     }
 }
 
-/// Whether another handle holds the lock of the files. sled reports that as an I/O error of the kind `Other`, so only its
-/// text tells, and that is read only here.
+/// Whether an open has failed because another handle holds the lock of the files. That is the only I/O error of the kind
+/// `Other` that sled's `open` returns: the system's own errors never have this kind.
 fn is_locked(error: &sled::Error) -> bool {
-    matches!(error, sled::Error::Io(e) if e.to_string().starts_with("could not acquire lock"))
+    matches!(error, sled::Error::Io(e) if e.kind() == io::ErrorKind::Other)
 }
 
 fn hex(digest: u128) -> String {
