@@ -23,7 +23,10 @@ use super::{
 use crate::{
     EndReason,
     calling::{message::Message, receipt::Receipt},
-    collections::slab::{Slab, SlabKey},
+    collections::{
+        timer_table::{TimerId, TimerTable},
+        wheel::WheelKey,
+    },
     time::rate::LateTicks,
     unwind::Panic,
 };
@@ -62,7 +65,7 @@ pub(crate) enum System {
     /// Spawned work panicked.
     WorkPanicked(Panic),
     /// A timer is due.
-    Tick(SlabKey),
+    Tick(TimerId),
     /// Write-behind states are due.
     Flush,
     /// Ends the activation if it has still been idle for so many milliseconds.
@@ -92,12 +95,12 @@ pub(crate) struct Cold {
     pub(crate) returned: Batch,
     pub(crate) reader_wake: Option<Waker>,
     pub(crate) work: HashMap<u32, AbortHandle>,
-    pub(crate) timers: Slab<Timer>,
+    pub(crate) timers: TimerTable<Timer>,
     next_id: u32,
     /// The stripe of the thread whose tells go first in a burst.
     pub(super) sender: usize,
     /// When write-behind states are saved next, and that timer's entry in the wheel.
-    pub(crate) flush: Option<(BootTime, SlabKey)>,
+    pub(crate) flush: Option<(BootTime, WheelKey)>,
     pub(crate) guards: Vec<EndGuard>,
     /// Of the tells that wait for the lease.
     pub(super) receipts: Vec<Arc<Receipt>>,
@@ -123,7 +126,7 @@ pub(crate) struct Timer {
     /// How many more times it fires; `None`: without end.
     pub(crate) left: Option<u32>,
     /// Its entry in the wheel.
-    pub(crate) armed: Option<SlabKey>,
+    pub(crate) armed: Option<WheelKey>,
     /// Of a method timer.
     pub(crate) call: Option<Box<TimerCall>>,
 }
@@ -136,7 +139,7 @@ impl Cold {
             returned: Batch::new(),
             reader_wake: None,
             work: HashMap::new(),
-            timers: Slab::after(timers_set),
+            timers: TimerTable::after(timers_set),
             next_id: 0,
             sender: 0,
             flush: None,

@@ -66,7 +66,7 @@ use crate::{
         header::Header,
         message::{FirstPoll, Message},
     },
-    collections::{mailbox, slab::SlabKey},
+    collections::{mailbox, timer_table::TimerId},
 };
 
 /// How an activation's runs start. `turns` implements it, and this folder imports nothing from there.
@@ -81,7 +81,7 @@ pub(crate) trait Runs {
     );
 
     /// The run of a timer that has found its grain idle.
-    fn timer_run(act: Arc<Self>, grain: Box<dyn AnyGrain>, timer: SlabKey) -> BoxFuture<'static, ()>;
+    fn timer_run(act: Arc<Self>, grain: Box<dyn AnyGrain>, timer: TimerId) -> BoxFuture<'static, ()>;
 }
 
 pub(crate) type Batch = VecDeque<Box<Message>>;

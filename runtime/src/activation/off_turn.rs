@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     calling::message::FirstPoll,
-    collections::slab::SlabKey,
+    collections::timer_table::TimerId,
     tasks::RunGroup,
     time::{
         driver::{Timed, What},
@@ -34,9 +34,9 @@ impl Activation {
         let (timers, work) = {
             let mut inner = self.inner.lock();
             let Some(cold) = inner.cold.as_mut() else { return };
-            (cold.timers.take(), cold.work.values().cloned().collect::<Vec<_>>())
+            (cold.timers.take_all(), cold.work.values().cloned().collect::<Vec<_>>())
         };
-        for timer in timers.into_items() {
+        for timer in timers {
             if let Some(armed) = timer.armed {
                 self.host.deps.timers.cancel(armed);
             }
@@ -92,7 +92,7 @@ impl Activation {
         every: Option<Duration>,
         fire: Fire,
         call: Option<Box<TimerCall>>,
-    ) -> Option<SlabKey> {
+    ) -> Option<TimerId> {
         let due = self.host.deps.clock.boottime().after(after);
         let id = {
             let mut inner = self.inner.lock();
@@ -117,7 +117,7 @@ impl Activation {
         Some(id)
     }
 
-    fn arm(self: &Arc<Self>, id: SlabKey, due: BootTime) {
+    fn arm(self: &Arc<Self>, id: TimerId, due: BootTime) {
         let weak = Arc::downgrade(self);
         let armed = self.host.deps.timers.at(due, weak, What::Tick(id));
         let mut inner = self.inner.lock();
@@ -130,13 +130,13 @@ impl Activation {
     }
 
     /// Looks at every method timer.
-    fn method_timers<T>(&self, mut see: impl FnMut(SlabKey, &Timer, &TimerCall) -> Option<T>) -> Vec<T> {
+    fn method_timers<T>(&self, mut see: impl FnMut(TimerId, &Timer, &TimerCall) -> Option<T>) -> Vec<T> {
         let inner = self.inner.lock();
         let timers = inner.cold.iter().flat_map(|cold| cold.timers.iter());
         timers.filter_map(|(id, timer)| see(id, timer, timer.call.as_ref()?)).collect()
     }
 
-    pub(crate) fn timer_named(&self, name: &str) -> Option<SlabKey> {
+    pub(crate) fn timer_named(&self, name: &str) -> Option<TimerId> {
         self.method_timers(|id, _, call| (call.name == name).then_some(id)).pop()
     }
 
@@ -161,16 +161,13 @@ impl Activation {
         })
     }
 
-    /// Takes an idle grain for the turn of a due timer. The timer was last touched when it was set, so it is fetched from
-    /// memory now, together with the others that are due.
-    fn take_for_timer(&self, id: SlabKey) -> Option<Box<dyn AnyGrain>> {
-        let mut inner = self.inner.lock();
-        inner.cold.iter().for_each(|cold| cold.timers.prefetch(id));
-        inner.take_idle(Event::Woken)
+    /// Takes an idle grain for the turn of a due timer.
+    fn take_for_timer(&self) -> Option<Box<dyn AnyGrain>> {
+        self.inner.lock().take_idle(Event::Woken)
     }
 
     /// What a due timer runs; `None` if it was cancelled meanwhile.
-    pub(crate) fn timer_due(&self, id: SlabKey) -> Option<DueTimer> {
+    pub(crate) fn timer_due(&self, id: TimerId) -> Option<DueTimer> {
         let mut inner = self.inner.lock();
         let timers = &mut inner.cold.as_mut()?.timers;
         let timer = timers.get_mut(id)?;
@@ -185,7 +182,7 @@ impl Activation {
 
     /// Arms a periodic timer again after its turn, so that it has one firing at a time. Returns the callback if the timer will
     /// not fire again.
-    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer) -> Option<Fire> {
+    pub(crate) fn rearm(self: &Arc<Self>, id: TimerId, due: DueTimer) -> Option<Fire> {
         let Some(every) = due.every else { return Some(due.fire) };
         let now = self.host.deps.clock.boottime();
         let mut inner = self.inner.lock();
@@ -243,7 +240,7 @@ pub(crate) struct DueTimer {
 impl Timed for Activation {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
-            What::Tick(id) => match self.take_for_timer(id) {
+            What::Tick(id) => match self.take_for_timer() {
                 Some(grain) => {
                     return others.add(self.host.grain.service.name, Self::timer_run(self, grain, id));
                 }
@@ -264,7 +261,7 @@ impl Activation {
         self.commits()?.scope()
     }
 
-    pub(crate) fn cancel_timer(&self, id: SlabKey) {
+    pub(crate) fn cancel_timer(&self, id: TimerId) {
         let timer = self.inner.lock().cold.as_mut().and_then(|c| c.timers.remove(id));
         if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {
             self.host.deps.timers.cancel(armed);
@@ -272,14 +269,14 @@ impl Activation {
     }
 
     /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
-    pub(crate) fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32> {
+    pub(crate) fn times_left(&self, id: TimerId, most: Option<u32>) -> Option<u32> {
         let mut inner = self.inner.lock();
         let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else { return Some(0) };
         timer.left = timer.left.into_iter().chain(most).min();
         timer.left
     }
 
-    pub(crate) fn set_late_ticks(&self, id: SlabKey, late: LateTicks) {
+    pub(crate) fn set_late_ticks(&self, id: TimerId, late: LateTicks) {
         if let Some(timer) = self.inner.lock().cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
             timer.late = late;
         }

@@ -3,28 +3,32 @@
 //! Pure: it counts ticks and knows no clock. `driver` drives it. (Varghese and Lauck, 1987; the level
 //! arithmetic follows tokio's.)
 
-use super::slab::{Slab, SlabKey};
+use slotmap::{Key as _, SlotMap};
 
 const LEVELS: usize = 7;
 const SLOTS: u64 = 64;
 /// The farthest tick ahead, about 137 years at 1 ms. It is one slot less than the wheel's range: a later entry would wrap
 /// into the current slot and hide earlier ones.
 const HORIZON: u64 = (SLOTS - 1) << (6 * (LEVELS - 1));
-const NIL: u32 = u32::MAX;
+
+slotmap::new_key_type! {
+    /// Identifies one entry of a wheel. It finds nothing once that has fired or was cancelled.
+    pub struct WheelKey;
+}
 
 struct Entry<T> {
     at: u64,
     item: T,
     slot: u16,
-    prev: u32,
-    next: u32,
+    prev: WheelKey,
+    next: WheelKey,
 }
 
 /// Items that are due at ticks.
 pub struct Wheel<T> {
     now: u64,
-    entries: Slab<Entry<T>>,
-    heads: Box<[u32]>,
+    entries: SlotMap<WheelKey, Entry<T>>,
+    heads: Box<[WheelKey]>,
     occupied: [u64; LEVELS],
 }
 
@@ -33,25 +37,26 @@ impl<T> Wheel<T> {
     pub fn new(now: u64) -> Self {
         Self {
             now,
-            entries: Slab::default(),
-            heads: vec![NIL; LEVELS * SLOTS as usize].into(),
+            entries: SlotMap::with_key(),
+            heads: vec![WheelKey::null(); LEVELS * SLOTS as usize].into(),
             occupied: [0; LEVELS],
         }
     }
 
     /// Arranges for `item` to come out of `advance` at tick `at`; the next tick if that has passed.
-    pub fn insert(&mut self, at: u64, item: T) -> SlabKey {
+    pub fn insert(&mut self, at: u64, item: T) -> WheelKey {
         let at = at.clamp(self.now + 1, self.now + HORIZON);
-        let id = self.entries.insert(Entry { at, item, slot: 0, prev: NIL, next: NIL });
-        self.link(id.index);
+        let id =
+            self.entries.insert(Entry { at, item, slot: 0, prev: WheelKey::null(), next: WheelKey::null() });
+        self.link(id);
         id
     }
 
     /// Takes an entry out before it fires.
-    pub fn cancel(&mut self, id: SlabKey) -> Option<T> {
-        self.entries.get_mut(id)?;
-        self.unlink(id.index);
-        self.entries.remove(id).map(|e| e.item)
+    pub fn cancel(&mut self, id: WheelKey) -> Option<T> {
+        let entry = self.entries.remove(id)?;
+        self.unlink(id, &entry);
+        Some(entry.item)
     }
 
     /// Moves time to `to` and returns what is due, earliest first.
@@ -64,17 +69,17 @@ impl<T> Wheel<T> {
             debug_assert!(at > self.now, "the wheel only moves forward");
             self.now = at;
             let head = level * SLOTS as usize + slot;
-            let mut at_index = std::mem::replace(&mut self.heads[head], NIL);
-            debug_assert!(at_index != NIL, "an occupied slot has an entry");
+            let mut id = std::mem::replace(&mut self.heads[head], WheelKey::null());
+            debug_assert!(!id.is_null(), "an occupied slot has an entry");
             self.occupied[level] &= !(1 << slot);
-            while at_index != NIL {
-                let (at, next) = (self.entry(at_index).at, self.entry(at_index).next);
+            while !id.is_null() {
+                let (at, next) = (self.entry(id).at, self.entry(id).next);
                 if at <= self.now {
-                    due.extend(self.entries.remove_at(at_index).map(|e| e.item));
+                    due.extend(self.entries.remove(id).map(|e| e.item));
                 } else {
-                    self.link(at_index);
+                    self.link(id);
                 }
-                at_index = next;
+                id = next;
             }
         }
         self.now = self.now.max(to);
@@ -112,36 +117,34 @@ impl<T> Wheel<T> {
         })
     }
 
-    fn link(&mut self, index: u32) {
-        let at = self.entry(index).at;
+    fn link(&mut self, id: WheelKey) {
+        let at = self.entry(id).at;
         debug_assert!(at > self.now, "only future entries are linked");
         // The level is that of the highest digit (base 64) in which `at` differs from now.
         let differs = (self.now ^ at) | (SLOTS - 1);
         let level = ((63 - differs.leading_zeros() as usize) / 6).min(LEVELS - 1);
         let slot = ((at >> (6 * level)) & (SLOTS - 1)) as usize;
         let head = level * SLOTS as usize + slot;
-        let first = std::mem::replace(&mut self.heads[head], index);
-        if first != NIL {
-            self.entry(first).prev = index;
+        let first = std::mem::replace(&mut self.heads[head], id);
+        if !first.is_null() {
+            self.entry(first).prev = id;
         }
-        let e = self.entry(index);
-        (e.prev, e.next) = (NIL, first);
+        let e = self.entry(id);
+        (e.prev, e.next) = (WheelKey::null(), first);
         e.slot = u16::try_from(head).expect("448 slots");
         self.occupied[level] |= 1 << slot;
     }
 
-    fn unlink(&mut self, index: u32) {
-        let (prev, next, head) = {
-            let e = self.entry(index);
-            (e.prev, e.next, usize::from(e.slot))
-        };
-        if next != NIL {
+    /// Closes the gap that a removed entry has left in its slot's list.
+    fn unlink(&mut self, id: WheelKey, removed: &Entry<T>) {
+        let (prev, next, head) = (removed.prev, removed.next, usize::from(removed.slot));
+        if !next.is_null() {
             self.entry(next).prev = prev;
         }
-        if prev == NIL {
-            debug_assert_eq!(self.heads[head], index, "an entry without a predecessor heads its slot");
+        if prev.is_null() {
+            debug_assert_eq!(self.heads[head], id, "an entry without a predecessor heads its slot");
             self.heads[head] = next;
-            if next == NIL {
+            if next.is_null() {
                 self.occupied[head / SLOTS as usize] &= !(1 << (head % SLOTS as usize));
             }
         } else {
@@ -151,8 +154,8 @@ impl<T> Wheel<T> {
 
     /// An entry that is linked, or about to be.
     #[inline]
-    fn entry(&mut self, index: u32) -> &mut Entry<T> {
-        self.entries.at(index).expect("links lead to entries")
+    fn entry(&mut self, id: WheelKey) -> &mut Entry<T> {
+        self.entries.get_mut(id).expect("links lead to entries")
     }
 }
 

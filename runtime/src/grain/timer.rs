@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::{activation::Activation, collections::slab::SlabKey, time::rate::LateTicks};
+use crate::{activation::Activation, collections::timer_table::TimerId, time::rate::LateTicks};
 
 /// A timer of an activation. Dropping the handle leaves it running; it ends with the activation. In a
 /// transaction, changes of a timer take effect with the commit.
-pub struct TimerHandle(Option<(Weak<Activation>, SlabKey)>);
+pub struct TimerHandle(Option<(Weak<Activation>, TimerId)>);
 
 impl TimerHandle {
-    pub(super) fn of(act: &Arc<Activation>, id: Option<SlabKey>) -> Self {
+    pub(super) fn of(act: &Arc<Activation>, id: Option<TimerId>) -> Self {
         Self(id.map(|id| (Arc::downgrade(act), id)))
     }
 
@@ -38,14 +38,14 @@ impl TimerHandle {
         self.live().map_or(Some(0), |(owner, id)| owner.times_left(id, None))
     }
 
-    fn change(&self, change: impl FnOnce(&Activation, SlabKey) + Send + 'static) {
+    fn change(&self, change: impl FnOnce(&Activation, TimerId) + Send + 'static) {
         let Some((owner, id)) = self.live() else { return };
         let Some(scope) = owner.scope() else { return change(&owner, id) };
         let owner = Arc::downgrade(&owner);
         scope.on_commit(Box::new(move || owner.upgrade().map_or((), |owner| change(&owner, id))));
     }
 
-    fn live(&self) -> Option<(Arc<Activation>, SlabKey)> {
+    fn live(&self) -> Option<(Arc<Activation>, TimerId)> {
         self.0.as_ref().and_then(|(owner, id)| Some((owner.upgrade()?, *id)))
     }
 

@@ -10,7 +10,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::{
-    collections::{slab::SlabKey, wheel::Wheel},
+    collections::{
+        timer_table::TimerId,
+        wheel::{Wheel, WheelKey},
+    },
     tasks::RunGroup,
 };
 
@@ -30,7 +33,7 @@ pub(crate) trait Timed: Send + Sync {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum What {
     /// A timer that a grain has set.
-    Tick(SlabKey),
+    Tick(TimerId),
     /// Write-behind states are to be saved.
     Flush,
     /// Time to look for idle activations.
@@ -61,7 +64,7 @@ impl Timers {
     }
 
     /// Notifies `owner` of `what` at the first tick at or after `at`, if `owner` still exists.
-    pub(crate) fn at(&self, at: BootTime, owner: Weak<dyn Timed>, what: What) -> SlabKey {
+    pub(crate) fn at(&self, at: BootTime, owner: Weak<dyn Timed>, what: What) -> WheelKey {
         let (id, first) = {
             let mut wheel = self.wheel.lock();
             let before = wheel.next_tick();
@@ -77,11 +80,11 @@ impl Timers {
     }
 
     /// Notifies `owner` of `what` after `d`.
-    pub(crate) fn after(&self, d: Duration, owner: Weak<dyn Timed>, what: What) -> SlabKey {
+    pub(crate) fn after(&self, d: Duration, owner: Weak<dyn Timed>, what: What) -> WheelKey {
         self.at(self.clock.boottime().after(d), owner, what)
     }
 
-    pub(crate) fn cancel(&self, id: SlabKey) {
+    pub(crate) fn cancel(&self, id: WheelKey) {
         let owner = self.wheel.lock().cancel(id);
         drop(owner);
     }

@@ -51,7 +51,7 @@ use crate::{
         message::{FirstPoll, IntoBox, Message},
     },
     checks::turn_outlives_caller,
-    collections::slab::SlabKey,
+    collections::timer_table::TimerId,
     lifecycle::{
         end, start,
         start::{Created, Progress},
@@ -77,7 +77,7 @@ impl Runs for Activation {
     }
 
     /// Most timers' runs have this one turn, so it goes past the system queue and the loop of `turns`.
-    fn timer_run(act: Arc<Activation>, mut g: Box<dyn AnyGrain>, timer: SlabKey) -> BoxFuture<'static, ()> {
+    fn timer_run(act: Arc<Activation>, mut g: Box<dyn AnyGrain>, timer: TimerId) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let turn = watching_mailbox(&act, pin!(timer_turn(&act, &mut *g, timer)), || ()).await;
             if let Err(end) = turn {

@@ -20,7 +20,7 @@ use crate::{
     },
     calling::header::Header,
     checks::LeaseStatus,
-    collections::slab::SlabKey,
+    collections::timer_table::TimerId,
     state::{save_policy, show},
     unwind::caught,
 };
@@ -106,7 +106,7 @@ async fn system_item(
 pub(super) async fn timer_turn(
     act: &Arc<Activation>,
     g: &mut dyn AnyGrain,
-    id: SlabKey,
+    id: TimerId,
 ) -> Result<(), EndReason> {
     // The timer may be cancelled during these waits.
     settled(act).await?;
