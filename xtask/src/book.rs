@@ -84,6 +84,14 @@ fn sources(tree: &Tree) -> Result<Tree> {
                 found.insert(format!("{path}.txt"), format!("{}{plain}", '\u{feff}'));
             }
         }
+        for file in text.split("{{#include ").skip(1).filter_map(|rest| rest.split("}}").next()) {
+            // mdBook succeeds without the file, and GitHub shows only the link.
+            let source = resolve(&page, file).and_then(|path| tree.get_key_value(&path));
+            let (path, code) =
+                source.with_context(|| format!("{page} includes {file}, which is not here"))?;
+            ensure!(text.contains(&format!("]({file})")), "{page} includes {file}; also link to it");
+            found.insert(path.clone(), code.trim_end().to_owned());
+        }
         found.insert(page, copy);
     }
     let is_extra =
@@ -168,6 +176,15 @@ mod tests {
         assert!(found["SUMMARY.md"].ends_with("- [RULES.md](RULES.md)\n"));
         assert_eq!(found["RULES.md"], "[code](kit/src.txt)");
         assert!(found["kit/src.txt"].ends_with("mod rank;"));
+    }
+
+    #[test]
+    fn an_included_file_must_be_there_and_linked() {
+        let with =
+            |page| sources(&tree(&[(CONTENTS, "#\n[A](a.md)"), ("docs/a.md", page), ("a.rs", "code\n")]));
+        assert_eq!(with("[a](../a.rs) {{#include ../a.rs}}").unwrap()["a.rs"], "code");
+        assert!(with("{{#include ../a.rs}}").unwrap_err().to_string().ends_with("also link to it"));
+        assert!(with("{{#include ../b.rs}}").unwrap_err().to_string().ends_with("is not here"));
     }
 
     #[test]

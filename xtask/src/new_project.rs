@@ -40,13 +40,11 @@ pub fn run(root: &Path) -> Result<bool> {
     };
 
     let shown = new("hello", "shown", "--millet-git", REPOSITORY.as_ref())?;
-    for (language, file) in [("toml", "Cargo.toml"), ("rust", "src/main.rs")] {
-        let written = fs::read_to_string(shown.join(file))?;
-        ensure!(
-            blocks(&page, language).any(|block| block == written),
-            "{PAGE} does not show the template's {file}"
-        );
-    }
+    let written = fs::read_to_string(shown.join("Cargo.toml"))?;
+    ensure!(
+        blocks(&page, "toml").any(|block| block == written),
+        "{PAGE} does not show the template's Cargo.toml"
+    );
 
     let project = new("hello", "followed", "--millet-path", root)?;
     fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;

@@ -22,7 +22,6 @@ const README_SOURCE: &str = "samples/hello/src/main.rs";
 /// Pages with Rust code, and the compiled files or folders that it is taken from.
 const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
-    ("docs/clients/README.md", "samples/chat/src/grains.rs"),
     ("docs/clients/views.md", "system-grains/tests/views"),
     ("docs/clients/grid.md", "system-grains/tests/views"),
     ("docs/clients/gateway.md", "server/tests/edge"),
@@ -44,7 +43,6 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/hooks.md", "runtime/commit/tests"),
     ("docs/kit/README.md", "kit/tests"),
     ("docs/kit/rank.md", "kit/tests"),
-    ("docs/kit/trade.md", "kit/tests/trade.rs"),
     ("docs/kit/providers.md", "kit/tests/providers/mod.rs"),
     ("docs/kit/purchases.md", "kit/tests/purchases/mod.rs"),
     ("docs/kit/gm.md", "kit/tests"),
