@@ -2,6 +2,8 @@
 
 #[path = "manual/process.rs"]
 mod process;
+#[path = "manual/repair.rs"]
+mod repair;
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

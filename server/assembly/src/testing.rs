@@ -7,10 +7,14 @@ mod calendar;
 mod crashes;
 mod deploy;
 mod fault;
+mod history;
+#[cfg(feature = "cluster")]
+mod job;
 mod player;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod random;
+mod reshard;
 mod store;
 mod trap;
 
@@ -36,6 +40,14 @@ use store::{Backing, Faults, NodeStore};
 pub use trap::{Trap, TrappedWrite};
 
 use crate::{Memory, Node, NodeBuilder, StartError, node::Departure};
+
+/// What [`Cluster::history`] and `Cluster::job` return. Programs import this module's parent with `*`, where these names
+/// could clash with their own.
+pub mod repairs {
+    pub use super::history::{GrainHistory, Moment, RecordedChange};
+    #[cfg(feature = "cluster")]
+    pub use super::job::{Job, JobStatus};
+}
 
 /// [`eventually`] looks so often.
 const LOOK: Duration = Duration::from_millis(20);
@@ -235,7 +247,7 @@ impl Cluster {
         &self,
         key: impl IntoKey<S>,
     ) -> <S::Interface as Hosted>::Ref {
-        self.running().next().expect("no node runs; add one").get::<S>(key)
+        self.first_running().get::<S>(key)
     }
 
     /// A player who connects to this node. If that goes, he resumes at another, also at one that was added later.
@@ -293,6 +305,11 @@ impl Cluster {
     /// The store "default", without any fault. [`grain_id`] names a grain in it.
     pub fn store(&self) -> Arc<dyn StateStore> {
         self.faults.store.clone()
+    }
+
+    #[track_caller]
+    fn first_running(&self) -> &Node {
+        self.running().next().expect("no node runs; add one")
     }
 
     fn running(&self) -> impl Iterator<Item = &Node> {

@@ -58,6 +58,7 @@ pub use node::{
     history_of::HistoryOf,
     install,
     pages::{RowPages, StatePages, StoredGrains},
+    past_json::past_json,
     rename::{has_history, remove_renamed},
     replace::{GrainLines, Replaced},
     requests::{erase, import, import_work, replace},

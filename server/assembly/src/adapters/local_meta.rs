@@ -17,7 +17,7 @@ use millet_core::{
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
 use millet_raft_meta::{
     leader::{LeaderClock, Offered, Planner, Renewals, Turn},
-    machine::{Command, FEATURE_LEVEL, Init, LeaseKey, Machine, Op, OpResult, Reply, Secret},
+    machine::{Command, FEATURE_LEVEL, Init, LeaseKey, Machine, Op, OpResult, Reply, Resharding, Secret},
 };
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -65,6 +65,19 @@ impl LocalMeta {
         });
         spawner.spawn("local-meta", Box::pin(Self::ticks(Arc::downgrade(&me), tick)));
         me
+    }
+
+    /// Whether the change would do anything, or why it would be refused.
+    pub(crate) fn may_reshard(&self, change: Resharding) -> Result<bool, String> {
+        self.inner.lock().machine.may_reshard(change)
+    }
+
+    /// Begins to change a type's number of shards. The planner does the rest.
+    pub(crate) fn reshard(&self, change: Resharding) -> Result<(), String> {
+        match self.apply(&mut self.inner.lock(), Command::Reshard(change)) {
+            Reply::Refused(why) => Err(why),
+            _ => Ok(()),
+        }
     }
 
     async fn ticks(me: Weak<Self>, tick: Duration) {

@@ -28,7 +28,7 @@ const MEMORY: &str = "memory";
 /// An in-memory metadata store and state store that several nodes of one process may share.
 #[derive(Clone)]
 pub struct Memory {
-    meta: Arc<LocalMeta>,
+    pub(crate) meta: Arc<LocalMeta>,
     pub(crate) store: Arc<dyn StateStore>,
 }
 

@@ -14,7 +14,7 @@
 //! compare it with what the grain declares. Then one of the `jobs` writes it.
 //!
 //! - `replace`, `rename`, `history`: further operations on the grain's node. `history_of`: asks for the last of these.
-//! - `ctx`, `pages`: what programs use. `names`: resolves the names and versions of their states.
+//! - `ctx`, `pages`, `past_json`: what programs use. `names`: resolves the names and versions of their states.
 
 mod check;
 pub(crate) mod ctx;
@@ -23,6 +23,7 @@ pub(crate) mod history_of;
 mod jobs;
 mod names;
 pub(crate) mod pages;
+pub(crate) mod past_json;
 pub(crate) mod rename;
 pub(crate) mod replace;
 pub(crate) mod requests;
