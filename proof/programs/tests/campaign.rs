@@ -72,7 +72,7 @@ impl<'a> Campaign<'a> {
             (0..writes).flat_map(around).map(|fault| Program { fault: Some(fault), ..program.clone() });
         let struck = |counts: &Counts| counts.of("fault: CrashBefore") + counts.of("fault: CrashAfter");
         let before = struck(&self.counts);
-        self.check(&Case { programs: programs.collect(), has_survivor: false, ..*case });
+        self.check(&Case { programs: programs.collect(), has_survivor: false, has_history: false, ..*case });
         self.counts.add("sweep: programs", 1);
         self.counts.add("sweep: crash points", 2 * writes);
         self.counts.add("sweep: crash points that struck", struck(&self.counts) - before);
@@ -116,10 +116,12 @@ impl<'a> Campaign<'a> {
             shrink(if fails(&alone) { alone } else { case.clone() }, fails);
         }
 
-        let (Case { seed, programs, deploy, incident, .. }, violation, history) = smallest;
+        let (Case { seed, programs, deploy, incident, reshard, .. }, violation, history) = smallest;
         let others = programs.iter().filter(|program| !program.requests.is_empty()).count() - 1;
         println!("\n==== {rule:?}, within {} programs: {}", self.counts.of("run: programs"), violation.text);
-        println!("deploy {deploy:?}, incident {incident:?}, beside {others} other programs");
+        println!(
+            "deploy {deploy:?}, incident {incident:?}, reshard {reshard:?}, beside {others} other programs"
+        );
         println!("{}---- history\n{history}", programs[number]);
         println!(
             "repeat it: MILLET_PROGRAMS={seed}..{} cargo test -p millet-programs {}\n",

@@ -26,7 +26,17 @@ pub fn case(seed: u64) -> Case {
     let mut g = Generator { random: Xoshiro256PlusPlus::seed_from_u64(seed), script_count: 0 };
     let programs = (0..PROGRAMS).map(|_| g.program(seed % 4 == 3)).collect();
     let deploy = if seed % 8 == 6 { Deploy::Rollout } else { Deploy::OneBuild };
-    Case { seed, programs, deploy, incident: None, has_survivor: true, is_contest: true }
+    let has_history = seed % 2 == 1;
+    Case {
+        seed,
+        programs,
+        deploy,
+        incident: None,
+        has_survivor: true,
+        has_history,
+        reshard: None,
+        is_contest: true,
+    }
 }
 
 impl Generator {
@@ -59,6 +69,7 @@ impl Generator {
         ]);
         let grain = self.random.random_range(0..=GRAINS).min(GRAINS - 1);
         Request {
+            via: Via::Call,
             at_ms: self.random.random_range(0..WINDOW_MS),
             times: 1 + usize::from(method.has_receipt()),
             build: Build::Old,

@@ -10,16 +10,18 @@ use crate::{
 /// What every campaign must have seen, by group. So it must every method and every kind of grain.
 const REQUIRED: &[(&str, &[&str])] = &[
     ("step", &["Add", "RemoveOldest", "Clear", "Save", "Read", "Publish", "SequenceId", "NewId", "Effect"]),
-    ("turn by", &["Call", "DetachedCall", "Send", "SendAfterMs", "Reminder", "Timer"]),
+    ("turn by", &["Call", "DetachedCall", "KeptCall", "Job", "Send", "SendAfterMs", "Reminder", "Timer"]),
     ("retry of", &["Call", "Send", "SendAfterMs", "Reminder"]),
     ("end", &["Ok", "OwnError", "PlatformError", "Panic", "Cut"]),
     ("fault", &["CrashBefore", "CrashAfter", "LoseRequest", "LoseAnswer", "full inbox refused a commit"]),
-    ("fault", &["store down", "host of build Old left", "host of build New left"]),
+    ("fault", &["store down", "host of build Old left", "host of build New left", "reshard"]),
     (
         "seen",
         &["stored answer", "failed send", "parked message", "topic message", "new argument", "joined turn"],
     ),
     ("seen", &["retry with other calls", "parallel calls", "parallel calls in a transaction"]),
+    ("seen", &["failed call of a job", "restore that changes a field"]),
+    ("model", &["transaction in several histories"]),
     ("sweep", &["crash points that struck"]),
     ("model", &["turn proved stored", "turn proved lost", "program without excuse for errors"]),
 ];
@@ -77,11 +79,15 @@ impl Counts {
                 (_, Some(Value::AnswerOf(turn))) => {
                     self.add("seen: stored answer", (history.turns[*turn].cause != id).into())
                 }
+                (_, Some(Value::JobCall(false))) => self.add("seen: failed call of a job", 1),
                 (Step::Invoke(..) | Step::Fail(_) | Step::Panic(_), Some(_)) => {}
                 (step, Some(_)) => self.add(&variant("step", step), 1),
                 (step, None) => self.add("seen: failed send", step.is_send().into()),
             }
         }
+        self.add("seen: recorded change", history.past.values().map(Vec::len).sum());
+        let has_changed = history.restored.as_ref().is_some_and(|(_, restored)| *restored != history.stored);
+        self.add("seen: restore that changes a field", has_changed.into());
         self.add("seen: parked message", history.parked.len());
         self.add("seen: topic message", history.received.len());
     }

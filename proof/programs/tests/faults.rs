@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::{
     counts::Counts,
     grains::{self, Programs, Running, with_type},
-    program::{Build, Case, Deploy, Fault, GRAINS, Incident, WriteFault},
+    program::{Build, Case, Deploy, Fault, GRAINS, Incident, Reshard, WriteFault},
 };
 
 /// From the first held write to the crash. A node waits longer than this for the store.
@@ -51,6 +51,7 @@ enum Event {
     StoreDown(bool),
     MakeRoom { program: usize },
     CrashWriters,
+    Reshard(u32),
 }
 
 /// The writes of a program's grains.
@@ -87,6 +88,9 @@ impl Faults {
                 self.schedule(&[(at_ms, Event::StoreDown(true)), (at_ms + for_ms, Event::StoreDown(false))]);
             }
             None => {}
+        }
+        if let Some(Reshard { at_ms, shards }) = case.reshard {
+            self.schedule(&[(at_ms, Event::Reshard(shards))]);
         }
         let (add_new, old_leaves) = (Event::Add(Build::New), Event::Leave(Build::Old));
         match case.deploy {
@@ -186,6 +190,16 @@ impl Faults {
                 }
             }
             Event::CrashWriters => self.crash_writers(cluster),
+            Event::Reshard(shards) => {
+                let outcomes = futures::join!(
+                    cluster.reshard::<grains::sharded::ScriptedService>(shards),
+                    cluster.reshard::<grains::hot_sharded::ScriptedService>(shards),
+                );
+                for outcome in [outcomes.0, outcomes.1] {
+                    self.counts
+                        .add(if outcome.is_ok() { "fault: reshard" } else { "fault: reshard given up" }, 1);
+                }
+            }
         }
     }
 

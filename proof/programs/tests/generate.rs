@@ -10,7 +10,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus, seq::Indexed
 
 use crate::program::{
     ALWAYS, Build, Case, Deploy, Fault, Field, Flow, GRAINS, Incident, Kind, Method, Program, Request,
-    Script, Step, Via, WriteFault,
+    Reshard, Script, Step, Via, WriteFault,
 };
 
 /// The programs of one seed. They share the cost of starting a cluster, and of its failovers.
@@ -32,6 +32,7 @@ const STEPS: &[(u32, Maker)] = &[
     (3, |g, _| Some(Step::Read(g.field()))),
     (12, |g, at| g.invoke(Via::Call, at)),
     (4, |g, at| g.invoke(Via::DetachedCall, at)),
+    (2, |g, at| g.invoke(Via::KeptCall, at)),
     (10, |g, at| g.invoke(Via::Send, at)),
     (4, Generator::timed_send),
     (2, Generator::reminder),
@@ -99,7 +100,11 @@ pub fn case(seed: u64) -> Case {
     if seed % FLOOD_EVERY == 4 {
         programs.iter_mut().any(flood);
     }
-    Case { seed, programs, deploy, incident, has_survivor: g.random.random_bool(0.5), is_contest: false }
+    // These go by other remainders, so that they meet each kind of fault in turn.
+    let has_history = seed % 3 != 1;
+    let reshard = Reshard { at_ms: g.pick(&[5, 30, 320, 1200]), shards: g.pick(&[1, 3, 16]) };
+    let (reshard, has_survivor) = ((seed % 5 == 2).then_some(reshard), g.random.random_bool(0.5));
+    Case { seed, programs, deploy, incident, has_survivor, has_history, reshard, is_contest: false }
 }
 
 /// Floods a grain that one of the program's requests sends to, if there is one.
@@ -133,11 +138,13 @@ impl Generator {
     fn request(&mut self, deploy: Deploy) -> Request {
         self.scripts_left = SCRIPTS;
         let (grain, method) = (self.pick(&[0, 0, 1]), self.first_method());
+        let via = if self.random.random_bool(0.12) { Via::Job } else { Via::Call };
         Request {
+            via,
             at_ms: self.pick(&[0, 0, 5, 300]),
             times: self.pick(&[1, 1, 2]) + usize::from(method.has_receipt()),
             build: if deploy == Deploy::OneBuild { Build::Old } else { self.pick(&[Build::Old, Build::New]) },
-            script: self.script(grain, method, false),
+            script: self.script(grain, method, via.is_stored()),
         }
     }
 
@@ -185,10 +192,11 @@ impl Generator {
 
     fn invoke(&mut self, via: Via, at: Place) -> Option<Step> {
         let grain = match via {
-            Via::Call | Via::DetachedCall if at.grain + 1 == GRAINS => return None,
-            Via::Call | Via::DetachedCall => self.random.random_range(at.grain + 1..GRAINS),
+            Via::Call | Via::DetachedCall | Via::KeptCall if at.grain + 1 == GRAINS => return None,
+            Via::Call | Via::DetachedCall | Via::KeptCall => self.random.random_range(at.grain + 1..GRAINS),
             Via::Send | Via::SendAfterMs(_) => self.pick(&[0, 0, 1, 1, 2, 3]),
             Via::Reminder { .. } | Via::Timer => at.grain,
+            Via::Job => unreachable!("grains start no jobs"),
         };
         self.scripts_left = self.scripts_left.checked_sub(1)?;
         self.receivers.extend((via == Via::Send && grain != at.grain).then_some(grain));

@@ -1,9 +1,15 @@
 //! The grain types of both builds. Their methods differ only in attributes, and hand each turn to the interpreter.
 
-use std::{sync::Arc, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use millet::{NodeBuilder, PagedTable, Table, prelude::*, reminders::Schedule, testing::grain_id};
+use millet::{
+    NodeBuilder, PagedTable, Table,
+    data::DataError,
+    prelude::*,
+    reminders::Schedule,
+    testing::{grain_id, repairs::Job},
+};
 use parking_lot::Mutex;
 
 use crate::{
@@ -16,7 +22,15 @@ use crate::{
 
 /// The entry of the request context that names a call's act. As an argument, it would differ between tries.
 pub const CAUSE: &str = "act";
+/// The entry that names the request from outside. It stands for a player's identity.
+pub const REQUEST: &str = "request";
+const RETENTION: Duration = Duration::from_hours(30 * 24);
 const WRITE_BEHIND: Duration = Duration::from_millis(200);
+
+thread_local! {
+    /// Whether the types have history in the cluster that this thread runs.
+    pub static HAS_HISTORY: Cell<bool> = const { Cell::new(false) };
+}
 
 /// A resource of every host: the programs of its cluster.
 pub type Programs = Vec<Arc<Running>>;
@@ -47,6 +61,8 @@ pub struct SharedFields<'a> {
 /// A reference to a grain of any type.
 pub trait Callee: Send + Sync {
     fn detach(&self) -> Box<dyn Callee>;
+    /// The same, for calls that serve this request from outside.
+    fn serving(&self, request: ActId) -> Box<dyn Callee>;
     fn run(&self, method: Method, name: String, cause: ActId) -> BoxFuture<'_, Result<TurnId, Error>>;
     fn has_reminders(&self) -> BoxFuture<'_, bool>;
 }
@@ -121,6 +137,24 @@ macro_rules! by_method {
     };
 }
 
+/// Expands `$with` for the generated types of `$method` and of its arguments.
+macro_rules! by_method_type {
+    ($method:expr, $with:ident) => {
+        match $method {
+            Method::Plain => $with!(Plain, PlainArgs),
+            Method::Once => $with!(Once, OnceArgs),
+            Method::Receipt => $with!(Receipt, ReceiptArgs),
+            Method::Transaction => $with!(Transaction, TransactionArgs),
+            Method::OnceTransaction => $with!(OnceTransaction, OnceTransactionArgs),
+            Method::ReceiptTransaction => $with!(ReceiptTransaction, ReceiptTransactionArgs),
+            Method::Alias => $with!(Alias, AliasArgs),
+            Method::AliasTransaction => $with!(AliasTransaction, AliasTransactionArgs),
+            Method::Reader => unreachable!("contests have only calls and sends"),
+            Method::Join => unreachable!("only a call can join"),
+        }
+    };
+}
+
 /// Declares a grain type in a module of its own. `$added` is the argument of the new build.
 macro_rules! grain_type {
     ($module:ident, $name:tt, $kind:ident, $options:expr $(, $added:ident)?) => {
@@ -139,14 +173,17 @@ macro_rules! grain_type {
             impl Grain for Scripted {
                 type Service = ScriptedService;
                 fn options() -> GrainOptions {
-                    $options.message_tries(Kind::$kind.message_tries())
+                    let options = $options.message_tries(Kind::$kind.message_tries());
+                    if HAS_HISTORY.get() { options.history(RETENTION) } else { options }
                 }
                 fn create(c: &mut Create<'_, Self>) -> Self {
+                    let is_new = <[&str]>::len(&[$(stringify!($added))?]) > 0;
+                    let (through, table) = (Field::WriteThrough.slot(), Field::Table.slot());
                     Self {
-                        through: c.state(Field::WriteThrough.slot()),
+                        through: if is_new { c.formerly(through).state("at_once") } else { c.state(through) },
                         behind: c.state::<Vec<Entry>>(Field::WriteBehind.slot()).write_behind(WRITE_BEHIND),
                         manual: c.state::<Vec<Entry>>(Field::Manual.slot()).manual(),
-                        table: c.table(Field::Table.slot()),
+                        table: if is_new { c.formerly(table).table("rows") } else { c.table(table) },
                         paged: c.paged_table(Field::PagedTable.slot()),
                         memory: Memory::default(),
                     }
@@ -281,24 +318,31 @@ macro_rules! grain_type {
                             }
                         }};
                     }
-                    Box::pin(std::future::ready(match method {
-                        Method::Plain => set!(Plain, PlainArgs),
-                        Method::Once => set!(Once, OnceArgs),
-                        Method::Receipt => set!(Receipt, ReceiptArgs),
-                        Method::Transaction => set!(Transaction, TransactionArgs),
-                        Method::OnceTransaction => set!(OnceTransaction, OnceTransactionArgs),
-                        Method::ReceiptTransaction => set!(ReceiptTransaction, ReceiptTransactionArgs),
-                        Method::Alias => set!(Alias, AliasArgs),
-                        Method::AliasTransaction => set!(AliasTransaction, AliasTransactionArgs),
-                        Method::Reader => unreachable!("contests set no reminders or timers"),
-                        Method::Join => unreachable!("only a call can join"),
-                    }))
+                    Box::pin(std::future::ready(by_method_type!(method, set)))
                 }
+            }
+
+            /// Starts a job that calls the method on these grains, each with its argument.
+            #[allow(dead_code, reason = "only the old build starts jobs")]
+            pub async fn start_job(job: &Job, method: Method, list: &[(u64, String)]) -> Result<(), DataError> {
+                $(let $added = true;)?
+                macro_rules! start {
+                    ($method:ident, $args:ident) => {{
+                        let args = |name: &String| scripted::$args { name: name.clone() $(, $added)? };
+                        let list = Vec::from_iter(list.iter().map(|(key, name)| (*key, args(name))));
+                        job.start_on::<scripted::$method>(list).await
+                    }};
+                }
+                by_method_type!(method, start)
             }
 
             impl Callee for ScriptedRef {
                 fn detach(&self) -> Box<dyn Callee> {
                     Box::new(Self::from((**self).clone().detached()))
+                }
+
+                fn serving(&self, request: ActId) -> Box<dyn Callee> {
+                    Box::new(Self::from((**self).clone().with_context(REQUEST, request.to_string())))
                 }
 
                 fn run(

@@ -17,17 +17,27 @@ pub type TurnId = usize;
 pub type ActId = usize;
 /// A method's own error names the turn that returned it.
 pub type Error = CallError<TurnId>;
+/// Entries, by grain and field.
+pub type Contents = BTreeMap<(usize, Field), Vec<ActId>>;
+/// The entries of one field, each list with the time from which it holds.
+pub type Timeline = Vec<(SystemTime, Vec<ActId>)>;
 
 #[derive(Clone, Default)]
 pub struct History {
     pub turns: Vec<Turn>,
     pub acts: Vec<Act>,
-    /// The entries in the store at the end, by grain and field.
-    pub stored: BTreeMap<(usize, Field), Vec<ActId>>,
+    /// What the store has at the end.
+    pub stored: Contents,
     /// The sends whose message is parked at the end, each with the message's text.
     pub parked: Vec<(ActId, String)>,
     /// What the topic's subscriber has stored, in its order.
     pub received: Vec<ActId>,
+    /// With history: what each grain's field held after each of its recorded changes, the oldest first.
+    pub past: BTreeMap<(usize, Field), Timeline>,
+    /// With history: a time, and what the store has after all grains were restored to it.
+    pub restored: Option<(SystemTime, Contents)>,
+    /// Why a history could not be read or restored.
+    pub refusal: Option<String>,
     /// The work that was left when the run gave up waiting.
     pub unfinished: Option<String>,
 }
@@ -46,6 +56,8 @@ pub struct Turn {
     pub version: Version,
     /// Whether it has got the argument that the new build adds.
     pub has_new_argument: bool,
+    /// The requests from outside that its context names.
+    pub served: Vec<ActId>,
     pub acts: Vec<ActId>,
     pub end: End,
 }
@@ -80,6 +92,8 @@ pub enum Value {
     Due(SystemTime),
     Id(u64),
     EffectKey(String),
+    /// Whether the job counts its call as a success.
+    JobCall(bool),
 }
 
 impl History {
@@ -149,6 +163,7 @@ impl fmt::Display for History {
             writeln!(f, "turn {id} at {time:?}: {script:?} for act {cause} -> {end:?}")?;
             acts.iter().try_for_each(|act| writeln!(f, "    {}", line(*act)))?;
         }
-        writeln!(f, "stored {:?}, received {:?}, parked {:?}", self.stored, self.received, self.parked)
+        writeln!(f, "stored {:?}, received {:?}, parked {:?}", self.stored, self.received, self.parked)?;
+        writeln!(f, "past {:?}, restored {:?}", self.past, self.restored)
     }
 }

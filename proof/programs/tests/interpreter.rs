@@ -13,7 +13,7 @@ use millet::{
 
 use crate::{
     entry::Entry,
-    grains::{Actor, CAUSE, Callee, Fields, Later, Programs, Running, SharedFields, with_type},
+    grains::{Actor, CAUSE, Callee, Fields, Later, Programs, REQUEST, Running, SharedFields, with_type},
     history::{ActId, End, Error, Turn, TurnId, Value},
     program::{Build, Field, Flow, GRAINS, Script, Step, Via},
     subscriber::NEWS,
@@ -31,7 +31,8 @@ const ALL_ROWS: usize = 10_000;
 pub struct Memory {
     /// The [`Flow::Cached`] blocks that have run, by script and position.
     cached: BTreeSet<(usize, usize)>,
-    detached: BTreeMap<usize, Box<dyn Callee>>,
+    /// References by grain, and by whether they were detached.
+    kept: BTreeMap<(usize, bool), Box<dyn Callee>>,
 }
 
 /// What a method has of its grain.
@@ -55,6 +56,11 @@ pub fn call_name(script: &Script) -> String {
     format!("script {}", script.id)
 }
 
+/// The argument of the message or reminder that this act stores.
+pub fn stored_name(act: ActId) -> String {
+    format!("<act {act}>")
+}
+
 /// The act that has stored a message or reminder, from any text that contains its argument.
 pub fn stored_by(text: &str) -> Option<ActId> {
     text.split_once("<act ")?.1.split_once('>')?.0.parse().ok()
@@ -67,8 +73,11 @@ pub async fn turn<'a, G: Actor>(
     has_new_argument: bool,
 ) -> Result<TurnId, Error> {
     let running = ctx.resource::<Programs>()?[ctx.int_key() as usize / GRAINS].clone();
-    let callers = ctx.context().iter().filter(|(name, _)| name == CAUSE).map(|(_, act)| act.parse().unwrap());
-    let cause = stored_by(&name).or(callers.max()).expect("a call names its act");
+    let named = |wanted: &str| -> Vec<ActId> {
+        ctx.context().iter().filter(|(name, _)| name == wanted).map(|(_, act)| act.parse().unwrap()).collect()
+    };
+    let served = named(REQUEST);
+    let cause = stored_by(&name).or(named(CAUSE).into_iter().max()).expect("a call names its act");
     let (turn, script, earlier_runs, gives_up) = {
         let mut history = running.history.lock();
         let Step::Invoke(via, script) = history.acts[cause].step.clone() else {
@@ -85,6 +94,7 @@ pub async fn turn<'a, G: Actor>(
             epoch: ctx.epoch(),
             version: access.shared().states[Field::WriteThrough as usize].version(),
             has_new_argument,
+            served,
             acts,
             end: End::Cut,
         });
@@ -195,7 +205,7 @@ impl<G: Actor> Interpreter<'_, G> {
     async fn invoke(&mut self, via: Via, script: &Script, act: ActId) -> Result<Value, Error> {
         let (ctx, build, Script { grain, method, .. }) = (self.ctx, self.build, script);
         let (kind, key) = (self.running.program.grains[*grain], self.running.key(*grain));
-        let (now, stored_name) = (ctx.now(), format!("<act {act}>"));
+        let (now, stored_name) = (ctx.now(), stored_name(act));
         let send = |delay: Option<Duration>| {
             with_type!(kind, build, ty => ty::Scripted::send(ctx, key, delay, *method, stored_name.clone()))?;
             Ok(Value::Due(now + delay.unwrap_or_default()))
@@ -205,11 +215,13 @@ impl<G: Actor> Interpreter<'_, G> {
                 let callee = self.callee(*grain);
                 callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
             }
-            Via::DetachedCall => {
-                let fresh = self.callee(*grain);
-                let callee = self.access.memory().detached.entry(*grain).or_insert_with(|| fresh.detach());
+            Via::DetachedCall | Via::KeptCall => {
+                let (fresh, is_detached) = (self.callee(*grain), via == Via::DetachedCall);
+                let kept = self.access.memory().kept.entry((*grain, is_detached));
+                let callee = kept.or_insert_with(|| if is_detached { fresh.detach() } else { fresh });
                 callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
             }
+            Via::Job => unreachable!("grains start no jobs"),
             Via::Send => send(None),
             Via::SendAfterMs(ms) => send(Some(Duration::from_millis(ms))),
             Via::Reminder { in_commit, repeat_on_error } => {

@@ -14,7 +14,9 @@ mod generate;
 mod grains;
 mod history;
 mod interpreter;
+mod jobs;
 mod model;
+mod past;
 mod program;
 mod run;
 mod shrink;
@@ -55,6 +57,12 @@ fn the_model_rejects_falsified_histories() {
     assert!(rejects(|history| history.stored.values_mut().for_each(Vec::clear)), "lost changes");
     assert!(rejects(|history| history.parked.clear()), "lost messages");
     assert!(rejects(|history| history.received.extend_from_within(..)), "doubled publishes");
+    assert!(rejects(|history| history.past.values_mut().for_each(Vec::clear)), "lost history");
+    assert!(rejects(|history| history.restored.iter_mut().for_each(|it| it.1.clear())), "a wrong restore");
+    assert!(
+        rejects(|history| history.turns.iter_mut().for_each(|turn| turn.served.push(99))),
+        "another user"
+    );
     assert!(
         rejects(|history| history.turns.iter_mut().for_each(|turn| turn.end = history::End::Panic)),
         "no rollback"

@@ -18,6 +18,10 @@ pub struct Case {
     pub incident: Option<Incident>,
     /// The first host is never crashed for a program's [`Fault`], so that it sees its peers die.
     pub has_survivor: bool,
+    /// All types record their changes.
+    pub has_history: bool,
+    /// The sharded types get another number of shards while the programs run.
+    pub reshard: Option<Reshard>,
     /// Its requests overlap, and its store is slow.
     pub is_contest: bool,
 }
@@ -41,6 +45,8 @@ pub enum Kind {
 /// A caller outside the grains. It makes the same call several times in a row, whatever it hears.
 #[derive(Clone, PartialEq)]
 pub struct Request {
+    /// [`Via::Call`], or [`Via::Job`] for an operator who starts a job.
+    pub via: Via,
     pub at_ms: u64,
     pub times: usize,
     pub build: Build,
@@ -115,6 +121,10 @@ pub enum Via {
     Call,
     /// Through a `detached()` reference that a field keeps.
     DetachedCall,
+    /// The same, without `detached()`.
+    KeptCall,
+    /// Only for a request. One job makes those of all programs that have the same type and method.
+    Job,
     Send,
     SendAfterMs(u64),
     Reminder {
@@ -176,7 +186,14 @@ pub enum Incident {
     },
 }
 
-/// The new build adds an argument to every method of the [versioned](Kind::is_versioned) types.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Reshard {
+    pub at_ms: u64,
+    pub shards: u32,
+}
+
+/// In the [versioned](Kind::is_versioned) types, the new build adds an argument to every method, and renames a state and a
+/// table with `formerly`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Build {
     Old,
@@ -257,7 +274,7 @@ impl Field {
 
 impl Via {
     pub fn is_call(self) -> bool {
-        matches!(self, Self::Call | Self::DetachedCall)
+        matches!(self, Self::Call | Self::DetachedCall | Self::KeptCall)
     }
 
     /// Whether Millet stores the work, and repeats it after a failure.
@@ -266,7 +283,7 @@ impl Via {
     }
 
     pub fn is_message(self) -> bool {
-        matches!(self, Self::Send | Self::SendAfterMs(_))
+        matches!(self, Self::Send | Self::SendAfterMs(_) | Self::Job)
     }
 }
 
@@ -316,6 +333,7 @@ impl Case {
         };
         matches!(program.fault, None | Some(Fault::AtWrite(_, WriteFault::Slow)))
             && self.incident.is_none()
+            && self.reshard.is_none()
             && self.deploy == Deploy::OneBuild
             && !self.programs.iter().any(crashes)
     }
@@ -331,8 +349,8 @@ impl fmt::Debug for Script {
 impl fmt::Display for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "grains {:?}, fault {:?}", self.grains, self.fault)?;
-        for Request { at_ms, times, build, script } in &self.requests {
-            writeln!(f, "at {at_ms} ms, {times} x from build {build:?}: Call {script:?}")?;
+        for Request { via, at_ms, times, build, script } in &self.requests {
+            writeln!(f, "at {at_ms} ms, {times} x from build {build:?}: {via:?} {script:?}")?;
             write_steps(f, &script.steps, 4)?;
         }
         Ok(())

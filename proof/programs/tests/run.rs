@@ -9,6 +9,7 @@ use std::{
 use futures::future::join_all;
 use millet::{
     core::store::{MessageId, RowRange, StateStore},
+    data::DataError,
     testing::{Cluster, StoreFault, eventually, pass},
 };
 use tokio::{task::JoinHandle, time::Instant};
@@ -17,9 +18,10 @@ use crate::{
     counts::Counts,
     entry::Entry,
     faults::{Faults, writes_of},
-    grains::{self, Callee, Programs, Running},
-    history::{History, Value},
+    grains::{self, Callee, HAS_HISTORY, Programs, Running},
+    history::{Contents, History, Value},
     interpreter::{call_name, stored_by},
+    jobs, past,
     program::{Build, Case, Deploy, GRAINS, Request, Step, Via},
     subscriber::SubscriberService,
 };
@@ -47,6 +49,7 @@ pub struct Outcome {
 
 /// With a URL, the state is in that PostgreSQL database.
 pub fn run(case: &Case, postgres: Option<&str>) -> Outcome {
+    HAS_HISTORY.set(case.has_history);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     runtime.block_on(Box::pin(run_in_cluster(case, postgres)))
@@ -66,12 +69,13 @@ async fn run_in_cluster(case: &Case, postgres: Option<&str>) -> Outcome {
     let (began, mut callers, mut writes) = (Instant::now(), Vec::new(), Vec::new());
     for running in &programs {
         writes.push(cluster.inject(writes_of(running).times(usize::MAX), StoreFault::Delay(Duration::ZERO)));
-        for request in &running.program.requests {
+        for request in running.program.requests.iter().filter(|request| request.via == Via::Call) {
             let build = if case.deploy == Deploy::OneBuild { Build::Old } else { request.build };
             let callee = running.callee(cluster.node(build as usize), build, request.script.grain);
             callers.push(tokio::spawn(call(running.clone(), callee, Request { build, ..request.clone() })));
         }
     }
+    callers.extend(jobs::start(&cluster, &programs));
     settle(&mut cluster, &mut faults, &programs, &callers).await;
 
     let store = cluster.store();
@@ -81,7 +85,25 @@ async fn run_in_cluster(case: &Case, postgres: Option<&str>) -> Outcome {
     }
     let mut counts = faults.counts();
     counts.add("run: simulated seconds", began.elapsed().as_secs() as usize);
-    Outcome { histories, write_counts: writes.iter().map(|trap| trap.hits().len()).collect(), counts }
+    let write_counts = writes.iter().map(|trap| trap.hits().len()).collect();
+    drop((faults, writes));
+    if case.has_history && histories.iter().all(|history| history.unfinished.is_none()) {
+        let looks = programs.iter().zip(&mut histories);
+        join_all(looks.map(|(running, history)| look_back(&cluster, running, history, case.seed))).await;
+    }
+    Outcome { histories, write_counts, counts }
+}
+
+/// Reads a program's history, and restores its grains.
+async fn look_back(cluster: &Cluster, running: &Running, history: &mut History, seed: u64) {
+    let look = async {
+        past::read(cluster, running, history).await?;
+        if let Some(at) = past::restore(cluster, running, history, seed).await? {
+            history.restored = Some((at, contents(&*cluster.store(), running, history).await));
+        }
+        Ok::<_, DataError>(())
+    };
+    history.refusal = look.await.err().map(|error| error.to_string());
 }
 
 /// Node 0 calls as the old build, and node 1 as the new one.
@@ -99,12 +121,12 @@ async fn start_callers(case: &Case, postgres: Option<&str>) -> Cluster {
 async fn call(
     running: Arc<Running>,
     callee: Box<dyn Callee>,
-    Request { at_ms, times, build, script }: Request,
+    Request { at_ms, times, build, script, .. }: Request,
 ) {
     pass(Duration::from_millis(at_ms)).await;
     for _ in 0..times {
         let act = running.history.lock().begin_act(None, build, Step::Invoke(Via::Call, script.clone()));
-        let answer = callee.run(script.method, call_name(&script), act).await;
+        let answer = callee.serving(act).run(script.method, call_name(&script), act).await;
         running.history.lock().acts[act].result = Some(answer.map(Value::AnswerOf));
     }
 }
@@ -156,22 +178,7 @@ async fn work_left(cluster: &Cluster, programs: &Programs) -> Option<(usize, Str
 /// Reads the store itself, so that a change that is only in a grain's memory does not pass as stored.
 async fn read_back(store: &dyn StateStore, running: &Running) -> History {
     let mut history = running.history.lock().clone();
-    let changed: BTreeSet<_> = history
-        .grain_acts()
-        .filter_map(|(_, turn, act)| Some((history.grain(turn), act.step.changed_field()?)))
-        .collect();
-    for (grain, field) in changed {
-        let id = running.grain_id(grain);
-        let entries: Vec<Entry> = if field.is_table() {
-            let rows = store.rows(RowRange::all(&id, field.slot())).await.unwrap().rows;
-            assert!(!rows.has_more, "a program's table fits into one page");
-            rows.items.iter().map(|(_, json)| serde_json::from_slice(json).unwrap()).collect()
-        } else {
-            let json = store.look(&id, field.slot()).await.unwrap().value;
-            json.map(|json| serde_json::from_slice(&json).unwrap()).unwrap_or_default()
-        };
-        history.stored.insert((grain, field), entries.iter().map(Entry::act).collect());
-    }
+    history.stored = contents(store, running, &history).await;
     for grain in 0..GRAINS {
         let first_parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
         for message in store.inbox(&running.grain_id(grain), first_parked, 1024).await.unwrap().items {
@@ -190,4 +197,26 @@ async fn read_back(store: &dyn StateStore, running: &Running) -> History {
         }
     }
     history
+}
+
+/// What the store has of the fields that the program has changed.
+async fn contents(store: &dyn StateStore, running: &Running, history: &History) -> Contents {
+    let mut contents = Contents::new();
+    let changed: BTreeSet<_> = history
+        .grain_acts()
+        .filter_map(|(_, turn, act)| Some((history.grain(turn), act.step.changed_field()?)))
+        .collect();
+    for (grain, field) in changed {
+        let id = running.grain_id(grain);
+        let entries: Vec<Entry> = if field.is_table() {
+            let rows = store.rows(RowRange::all(&id, field.slot())).await.unwrap().rows;
+            assert!(!rows.has_more, "a program's table fits into one page");
+            rows.items.iter().map(|(_, json)| serde_json::from_slice(json).unwrap()).collect()
+        } else {
+            let json = store.look(&id, field.slot()).await.unwrap().value;
+            json.map(|json| serde_json::from_slice(&json).unwrap()).unwrap_or_default()
+        };
+        contents.insert((grain, field), entries.iter().map(Entry::act).collect());
+    }
+    contents
 }

@@ -29,6 +29,8 @@ fn simpler_cases(case: &Case) -> Vec<Case> {
         Case { incident: None, ..case.clone() },
         Case { deploy: Deploy::OneBuild, ..case.clone() },
         Case { has_survivor: false, ..case.clone() },
+        Case { has_history: false, ..case.clone() },
+        Case { reshard: None, ..case.clone() },
     ];
     // A program that is left out stays as an empty one, so that the others keep their keys and shards.
     let active: Vec<_> =

@@ -32,17 +32,46 @@ impl Model<'_> {
             }
             if let Via::Reminder { repeat_on_error, .. } = via {
                 self.reminder_is_repeated(&tries, *repeat_on_error)?;
-            } else if parked_count > 0 {
-                self.has_used_its_tries(id, script, &tries)?;
-                tries.iter().try_for_each(|turn| {
-                    self.claim(*turn, Fate::Lost, Rule::Delivery, "its message is parked")
-                })?;
-            } else if let Some((last, earlier)) = tries.split_last() {
-                self.claim(*last, Fate::Stored, Rule::Delivery, "its message has left the inbox")?;
-                earlier.iter().try_for_each(|turn| {
-                    self.claim(*turn, Fate::Lost, Rule::Delivery, "its message ran again")
-                })?;
+            } else {
+                self.message_takes_effect_once(id, script, parked_count > 0)?;
             }
+        }
+        Ok(())
+    }
+
+    pub(super) fn jobs_call_once(&mut self) -> Verdict {
+        let history = self.history;
+        for (id, act) in history.acts.iter().enumerate() {
+            let Step::Invoke(Via::Job, script) = &act.step else { continue };
+            let parked_count = history.parked.iter().filter(|(parked, _)| *parked == id).count();
+            let fault = match (act.value(), parked_count) {
+                (Some(Value::JobCall(true)), 0) if history.tries(id).is_empty() => {
+                    "has succeeded without a turn"
+                }
+                (Some(Value::JobCall(true)), 0) | (Some(Value::JobCall(false)), 1) => {
+                    self.message_takes_effect_once(id, script, parked_count > 0)?;
+                    continue;
+                }
+                (Some(_), _) => "is reported unlike its inbox",
+                (None, _) => "is not counted once",
+            };
+            return violated(Rule::Job, format!("the call of act {id} {fault}"));
+        }
+        Ok(())
+    }
+
+    fn message_takes_effect_once(&mut self, id: ActId, script: &Script, is_parked: bool) -> Verdict {
+        let tries = self.history.tries(id);
+        if is_parked {
+            self.has_used_its_tries(id, script, &tries)?;
+            tries.iter().try_for_each(|turn| {
+                self.claim(*turn, Fate::Lost, Rule::Delivery, "its message is parked")
+            })?;
+        } else if let Some((last, earlier)) = tries.split_last() {
+            self.claim(*last, Fate::Stored, Rule::Delivery, "its message has left the inbox")?;
+            earlier.iter().try_for_each(|turn| {
+                self.claim(*turn, Fate::Lost, Rule::Delivery, "its message ran again")
+            })?;
         }
         Ok(())
     }

@@ -6,7 +6,9 @@
 //! `Unknown`, only the evidence has to agree, which is atomicity. The turns of a transaction share one commit.
 
 mod data;
+mod identity;
 mod messages;
+mod past;
 mod queue;
 mod requests;
 mod timers;
@@ -51,6 +53,12 @@ pub enum Rule {
     EffectKey,
     /// T13: the last two also hold for all that follows from a `#[once(argument)]` call.
     Receipt,
+    /// W15: a turn's context names only the request that has led to it.
+    Identity,
+    /// A job calls each grain once, and reports what has become of the call.
+    Job,
+    /// G13: at every time the histories add up, and a restore brings back what they show.
+    History,
     UniqueIds,
     /// All work ends.
     Progress,
@@ -87,6 +95,9 @@ pub fn check(case: &Case, program: &Program, history: &History, counts: &mut Cou
     model.errors_have_a_cause()?;
     model.arguments_arrive()?;
     model.ids_are_unique()?;
+    model.turns_serve_their_own_request()?;
+    model.jobs_call_once()?;
+    model.history_has_only_stored_changes()?;
     // Some claims depend on others.
     let mut known = None;
     while known.replace(model.claims.len()) != Some(model.claims.len()) {
@@ -103,6 +114,9 @@ pub fn check(case: &Case, program: &Program, history: &History, counts: &mut Cou
     model.effect_keys_name_requests()?;
     model.plain_turns_see_only_stored_transactions()?;
     model.activations_last()?;
+    model.history_ends_with_the_store()?;
+    model.transactions_have_one_time(counts)?;
+    model.restore_brings_back_the_past()?;
 
     model.count_queued(counts);
     counts.add("model: program without excuse for errors", model.is_undisturbed().into());
