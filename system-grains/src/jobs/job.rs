@@ -169,11 +169,17 @@ impl Job {
                 Fate::Waiting => plan.progress.under_way.push_back(key),
                 Fate::Gone => plan.progress.succeeded += 1,
                 Fate::Parked(_, why) => {
-                    failures.push((key, why[..why.floor_char_boundary(ERROR_BYTES)].to_owned()));
+                    failures.push((key, why));
                     plan.count_failure();
+                }
+                // Its method has not run, so it is no reason to pause the job.
+                Fate::Stuck(why) => {
+                    failures.push((key, why));
+                    plan.progress.failed += 1;
                 }
             }
         }
+        failures.iter_mut().for_each(|(_, why)| why.truncate(why.floor_char_boundary(ERROR_BYTES)));
         self.failures.insert_all(failures).await?;
         Ok(count - plan.progress.under_way.len())
     }

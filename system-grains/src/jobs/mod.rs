@@ -5,7 +5,7 @@
 //! a step's calls, the new cursor, and a timed message to the job itself for the next step (G8, G9).
 //!
 //! A send has no reply, so the job finds each outcome in the receiver's inbox. A message that is gone counts as a success,
-//! and one that is parked as a failure.
+//! and one that is parked as a failure. So does one whose grain does not load, which would otherwise stay under way.
 //!
 //! Invariants:
 //!

@@ -86,7 +86,7 @@ pub struct Progress {
     pub total: u64,
     /// Calls whose message has left its inbox.
     pub succeeded: u64,
-    /// Calls whose message is parked.
+    /// Calls whose message is parked, or waits for a grain that does not load.
     pub failed: u64,
     /// The keys of the calls that are sent and not known to have ended, in the order of their next checks.
     pub under_way: VecDeque<String>,
