@@ -4,7 +4,7 @@
 //!
 //! Locks are leaves, with three exceptions:
 //!
-//! - `feed_shards` reads the view under the shard book's lock.
+//! - `feed_shards` reads the view, and notes drains, under the shard book's lock.
 //! - `change_view` replaces the view under the lock `changing`.
 //! - `open_shard` registers a shard's hook under the shard book's lock.
 
@@ -76,6 +76,8 @@ pub struct Directory {
     pub(crate) shards: RwLock<ShardBook>,
     pub(crate) shard_hooks: ShardHooks,
     pub(crate) pauses: Pauses,
+    /// The revoked shards that have not begun to close, each with the start of its drain.
+    pub(crate) draining: Mutex<BTreeMap<(ShardKey, Grant), BootTime>>,
     pub(crate) routes: RouteCache,
     /// Releases and moves not yet sent; at most one per lease that this node held.
     pub(crate) releases: Mutex<VecDeque<HandBack>>,
@@ -133,6 +135,7 @@ impl Directory {
             shards: RwLock::default(),
             shard_hooks: ShardHooks::default(),
             pauses: Pauses::default(),
+            draining: Mutex::default(),
             routes: RouteCache::new(limits::ROUTES),
             releases: Mutex::default(),
             release_queued: Notify::new(),
@@ -404,7 +407,9 @@ impl Directory {
             let view = self.view();
             // Sorted, because hash maps have another order in every process, and the effects are visible outside.
             let keys: BTreeSet<_> = keys.iter().collect();
-            keys.into_iter().flat_map(|key| book.row(key, view.shard(&key.0, key.1))).collect()
+            keys.into_iter()
+                .flat_map(|key| self.feed_shard(&mut book, key, view.shard(&key.0, key.1)))
+                .collect()
         };
         self.perform_shards(effects);
     }

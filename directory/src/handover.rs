@@ -6,7 +6,6 @@ use millet_core::{
     BootTime, GrainType, Grant, SessionId, SessionLease,
     control::{Point, reached},
     lease::MetaError,
-    limits,
     model::SessionState,
     store::StoreError,
 };
@@ -318,7 +317,7 @@ impl Directory {
     }
 
     async fn close_shard(self: Arc<Self>, key: ShardKey, grant: Grant) {
-        let until = self.deps.clock.boottime().after(limits::REVOKE_BOUND);
+        let until = self.take_close_deadline(&key, grant);
         self.report_if_taken(&key, grant);
         let ended = match self.residents() {
             Some(residents) => residents.close_shard(&key.0, key.1, grant, until).await,

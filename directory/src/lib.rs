@@ -29,7 +29,7 @@
 //! |---|---|---|
 //! | session | `keeper`, `keeper_table` | `keeper_loop` |
 //! | view of the cluster | `view` | `watch` |
-//! | ownership | `leases`, `shards` | `claims`, `handover` |
+//! | ownership | `leases`, `shards` | `claims`, `draining`, `handover` |
 //! | routing | `cache`, `placement` | `locate`, `place`, `forward`, `trip` |
 //!
 //! [`Directory`] holds the parts together. The crate knows no tonic, no Raft and no activations: it reaches them
@@ -44,6 +44,7 @@ mod census;
 mod census_loop;
 mod claims;
 mod directory;
+mod draining;
 mod forward;
 mod handover;
 mod held_shard;

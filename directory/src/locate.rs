@@ -4,11 +4,12 @@
 
 use millet_core::{
     BootTime, ErrorKind, GrainId, Grant, SessionId, ShardId, hash,
-    model::{Ownership, SessionInfo, TypeRow},
+    model::{Ownership, SessionInfo, ShardState, TypeRow},
 };
 
 use crate::{
     directory::Directory,
+    draining,
     peer::PeerId,
     setup::TypeConfig,
     shards::Stage,
@@ -122,7 +123,8 @@ impl Directory {
         shard: ShardId,
         request: PlacementRequest<'_>,
     ) -> Target<&'v SessionInfo> {
-        let Some((holder, grant)) = view.shard_holder(&grain.ty, shard) else {
+        let row = view.shard(&grain.ty, shard);
+        let Some((holder, grant)) = view.living_holder(row) else {
             let why = format!("shard {shard} of {} has no owner", grain.ty);
             return self.wait_for_another(view, mine, grain, why);
         };
@@ -137,6 +139,13 @@ impl Directory {
         {
             return Target::Wait(format!("the number of shards of {} is changing", grain.ty));
         }
+        let handed_over = || {
+            let why = format!("shard {shard} of {} is being handed over", grain.ty);
+            self.wait_for_another(view, mine, grain, why)
+        };
+        if matches!(row, ShardState::Revoking { .. }) && draining::holds(view, request.callers) {
+            return handed_over();
+        }
         if holder.id != mine {
             return Target::Peer { peer: holder, grant: Some(grant) };
         }
@@ -145,10 +154,7 @@ impl Directory {
             Some((Stage::Opening, _)) => {
                 Target::Wait(format!("shard {shard} of {} is opening here", grain.ty))
             }
-            Some((Stage::Closing, _)) | None => {
-                let why = format!("shard {shard} of {} is being handed over", grain.ty);
-                self.wait_for_another(view, mine, grain, why)
-            }
+            Some((Stage::Closing, _)) | None => handed_over(),
         }
     }
 

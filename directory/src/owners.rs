@@ -258,6 +258,18 @@ pub trait Residents: Send + Sync + 'static {
     /// their turn behind it are refused (R4).
     fn session_frozen(&self, session: SessionId);
 
+    /// Ends the present activations of a shard that is still open. True if it has found some, and they have ended in time:
+    /// their turns may have started others.
+    fn drain_shard<'a>(
+        &'a self,
+        _ty: &'a GrainType,
+        _shard: ShardId,
+        _grant: Grant,
+        _until: BootTime,
+    ) -> BoxFuture<'a, bool> {
+        Box::pin(ready(false))
+    }
+
     /// Ends every activation of a shard: no new turn, turns and spawned work and timers end, dirty state
     /// is flushed and has a definite outcome. True when done; false if `until` came first, and then the
     /// shard goes on here (R8).

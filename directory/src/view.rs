@@ -152,7 +152,13 @@ impl View {
 
     /// A shard's holder whose session has not ended.
     pub fn shard_holder(&self, ty: &GrainType, shard: ShardId) -> Option<(&SessionInfo, Grant)> {
-        let (session, grant) = self.shard(ty, shard).holder()?;
+        self.living_holder(self.shard(ty, shard))
+    }
+
+    /// The holder that a shard's row names, unless its session has ended.
+    #[inline]
+    pub(crate) fn living_holder(&self, row: ShardState) -> Option<(&SessionInfo, Grant)> {
+        let (session, grant) = row.holder()?;
         match self.session_state(session) {
             Liveness::Alive(info) => Some((info, grant)),
             Liveness::Ended | Liveness::Newer => None,

@@ -264,6 +264,24 @@ impl Residents for Runtime {
         self.hosts.by_name.values().for_each(|host| host.session_frozen(session));
     }
 
+    fn drain_shard<'a>(
+        &'a self,
+        ty: &'a GrainType,
+        shard: ShardId,
+        grant: Grant,
+        until: BootTime,
+    ) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(host) = self.hosts.by_name.get(ty) else { return false };
+            let mut has_found = false;
+            let end = |guard: &_| {
+                host.close_shard(shard, grant, guard);
+                has_found = Arc::strong_count(guard) > 1;
+            };
+            self.ended(until, end).await == 0 && has_found
+        })
+    }
+
     fn close_shard<'a>(
         &'a self,
         ty: &'a GrainType,

@@ -5,6 +5,7 @@ mod controls;
 mod deaths;
 mod delays;
 mod gifts;
+mod handover;
 mod hermitage;
 mod history;
 mod hooks;

@@ -143,6 +143,16 @@ impl Residents for WithGateway {
         self.residents.session_frozen(session);
     }
 
+    fn drain_shard<'a>(
+        &'a self,
+        ty: &'a GrainType,
+        shard: ShardId,
+        grant: Grant,
+        until: BootTime,
+    ) -> BoxFuture<'a, bool> {
+        self.residents.drain_shard(ty, shard, grant, until)
+    }
+
     fn close_shard<'a>(
         &'a self,
         ty: &'a GrainType,

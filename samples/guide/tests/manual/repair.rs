@@ -60,7 +60,8 @@ async fn a_restore_and_a_job_repair_a_bad_reward() -> Result<(), Box<dyn std::er
 async fn a_job_names_its_failed_calls_and_retries_them() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::start(1, |node| node.grain::<Hero>()).await?;
     cluster.get::<Hero>(1).earn(7).await?;
-    let (job, fines) = (cluster.job("fines"), |keys: [u64; 2]| keys.map(|key| (key, hero::FineArgs { gold: 7 })));
+    let (job, fines) =
+        (cluster.job("fines"), |keys: [u64; 2]| keys.map(|key| (key, hero::FineArgs { gold: 7 })));
     assert!(matches!(job.wait().await, Err(DataError::Invalid(_))));
     assert!(matches!(job.start_on::<hero::Fine>(fines([1, 1])).await, Err(DataError::Invalid(_))));
 
