@@ -77,6 +77,16 @@ where
     }
 }
 
+/// Answers a request to a node that has not opened its stores yet. Only `/livez` succeeds.
+#[doc(hidden)]
+pub fn while_opening(request: &Request<Body>) -> Response<Body> {
+    let answer = Answer::while_opening(request.uri().path());
+    match is_grpc(request.headers()) {
+        true => tonic::Status::unavailable(String::from_utf8_lossy(&answer.text).trim_end()).into_http(),
+        false => response(answer, request),
+    }
+}
+
 fn is_grpc(headers: &HeaderMap) -> bool {
     let value = headers.get(http::header::CONTENT_TYPE).and_then(|v| v.to_str().ok());
     value.is_some_and(|v| v.starts_with("application/grpc"))

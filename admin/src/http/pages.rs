@@ -131,6 +131,16 @@ impl Pages {
 }
 
 impl Answer {
+    /// The response of a node that has not opened its stores yet.
+    pub(super) fn while_opening(path: &str) -> Self {
+        match path {
+            "/livez" => say(StatusCode::OK, "alive\n".into()),
+            _ => unavailable(
+                "not started: this node opens its data, or fetches a copy; its log has the progress\n",
+            ),
+        }
+    }
+
     /// The response to an HTTP/1.1 request other than GET or HEAD.
     pub fn only_gets() -> Self {
         say(

@@ -21,6 +21,14 @@ impl Outside {
         Self
     }
 
+    pub(super) async fn while_opening<T>(
+        _: &World,
+        _: &mut Listeners,
+        opening: impl Future<Output = T>,
+    ) -> T {
+        opening.await
+    }
+
     pub(super) fn for_peers(&self, routes: Routes) -> Routes {
         routes
     }

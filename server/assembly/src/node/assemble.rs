@@ -174,12 +174,14 @@ impl Opened {
         config.check()?;
         let security = Security::open(&world, config)?;
         let database = Checked::new(&world, config).await?;
-        let ports = Listeners::bind(&world, &security, &config.node, false).await?;
+        let mut ports = Listeners::bind(&world, &security, &config.node, false).await?;
         let bound = ports.address(PortId::Peer);
         let book = AddressBook::new(config.reached_at(bound)?, &config.node.members);
         let world = dialing_peers(world, &security, book);
         let own = advertised(&config.node.peer_advertise, bound);
-        Ok(Self { stores: Replicated::open(&world, config, &own, database).await?, world, security, ports })
+        let opening = Box::pin(Replicated::open(&world, config, &own, database));
+        let stores = Outside::while_opening(&world, &mut ports, opening).await?;
+        Ok(Self { stores, world, security, ports })
     }
 }
 

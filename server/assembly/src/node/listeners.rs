@@ -65,6 +65,12 @@ impl Listeners {
         Some((self.port(id), listener))
     }
 
+    /// A listener that is not served yet, for a server that puts it back.
+    #[cfg(feature = "cluster")]
+    pub(super) fn lend(&mut self, id: PortId) -> Option<(Port, &mut Option<Box<dyn Listener>>)> {
+        Some((self.port(id), &mut self.bound[id as usize].as_mut()?.listener))
+    }
+
     pub(super) fn address(&self, id: PortId) -> Option<SocketAddr> {
         self.bound[id as usize].as_ref().map(|bound| bound.address)
     }

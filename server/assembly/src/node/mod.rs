@@ -8,7 +8,8 @@
 //! - `trim`: gives freed memory back. `files`: reloads data files and rules.
 //! - `console_page`: a program's page in the console. `shard_hooks`: its hooks for shards.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
-//! - `health`: when the node says that it is ready. `blocked`: logs the turns that block its threads.
+//! - `opening`: probes while the stores open. `health`: when the node says that it is ready.
+//!   `blocked`: logs the turns that block its threads.
 //! - `leave`: the graceful way out.
 
 #[cfg(not(feature = "cluster"))]
@@ -27,6 +28,8 @@ mod json_file;
 mod leave;
 mod listeners;
 mod named_stores;
+#[cfg(feature = "cluster")]
+mod opening;
 #[cfg(feature = "cluster")]
 mod outside;
 mod parts;

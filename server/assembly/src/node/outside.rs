@@ -14,7 +14,7 @@ use millet_ports::{
     security::access::Access,
 };
 use millet_world::{
-    Listener,
+    Listener, World,
     config::ports::{Door, PortId},
 };
 use tonic::service::Routes;
@@ -53,6 +53,18 @@ impl Outside {
             interfaces.arguments_to_json(ty, method, args)
         }));
         Self(admin)
+    }
+
+    /// Answers probes on the admin port until the stores are open.
+    pub(super) async fn while_opening<T>(
+        world: &World,
+        ports: &mut Listeners,
+        opening: impl Future<Output = T>,
+    ) -> T {
+        match ports.lend(PortId::Admin) {
+            Some(admin) => super::opening::answering_probes(world, admin, opening).await,
+            None => opening.await,
+        }
     }
 
     /// Adds the service `Inspect`, which other nodes' admin services call.
