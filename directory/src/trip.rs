@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `Moved` to a higher grant | follow the hint, at most twice; then ask the metadata store, and try once more (R30) |
 //! | `Fenced`, or another `Moved` | ask the metadata store |
+//! | either, after the store was asked | if the grain has moved meanwhile, begin again after the backoff; else give up |
 //! | either, for a sharded type | wait for the shard table to change, or for the backoff |
 //! | not sent: the peer is unreachable | retry with backoff, and at once when the peer's session ends (R26) |
 //! | `Unavailable` from a frozen node | retry for as long as a metadata failover takes (R4) |
@@ -62,6 +63,8 @@ pub(crate) struct Trip<'d> {
     hops: u32,
     /// The metadata store has been asked, and its answer is the last to be tried.
     asked: bool,
+    /// The first grant that has refused the call in this round of hops.
+    first_grant: Option<Grant>,
     /// Sessions that placement should not choose again while there are others.
     avoid: Vec<SessionId>,
     /// Sessions that have refused the grain because they are leaving or full. A hint that names one is not followed at
@@ -96,6 +99,7 @@ impl<'d> Trip<'d> {
             seen: 0,
             hops: 0,
             asked: false,
+            first_grant: None,
             avoid: Vec::new(),
             leaving: Vec::new(),
             backoff: BACKOFF,
@@ -247,8 +251,15 @@ impl<'d> Trip<'d> {
         self.hops += 1;
         let higher =
             hint.filter(|(session, _, grant)| tried.is_none_or(|t| *grant > t) && !self.has_ended(*session));
+        self.first_grant = self.first_grant.or(tried);
         if self.asked {
-            return Next::Done(fail(ErrorKind::Unavailable { what: format!("{grain} keeps moving") }));
+            let why = format!("{grain} keeps moving");
+            // Without a higher grant the nodes disagree, and another round would end as this one has.
+            if higher.is_none() && tried <= self.first_grant {
+                return Next::Done(fail(ErrorKind::Unavailable { what: why }));
+            }
+            (self.hops, self.asked, self.first_grant) = (0, false, tried);
+            return Next::Park(why);
         }
         if let Some((session, _, grant)) = higher.filter(|_| self.hops <= limits::RESENDS) {
             self.directory.routes.learn(&grain, Route { session, grant });

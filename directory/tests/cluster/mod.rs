@@ -347,6 +347,26 @@ async fn r13_moved_is_followed_twice_and_once_more_after_asking() {
     assert!((2..=3).contains(&tries), "{tries} tries");
 }
 
+#[tokio::test(start_paused = true)]
+async fn g3c_a_call_follows_its_grain_through_any_number_of_moves() {
+    let (world, grain) = (World::new(3).await, player(1));
+    let behave = |behaviour: Behaviour| {
+        (1..=2).for_each(|n| *world.node(n).residents.behaviour.lock() = behaviour.clone());
+    };
+    let usual = world.node(1).residents.behaviour.lock().clone();
+    world.node(1).directory.claim(&grain).await.expect("free");
+    behave(Behaviour::Answer(ErrorKind::Fenced));
+    let moves = async {
+        for (from, to) in [(1, 2), (2, 1)].repeat(30) {
+            let claim = world.node(from).directory.claim(&grain).await.expect("it holds the lease");
+            world.node(from).directory.move_to(&grain, &claim, world.node(to).session()).await;
+        }
+        behave(usual);
+    };
+    let (outcome, ()) = futures::join!(world.call(3, &grain), moves);
+    assert_eq!(World::by(&outcome), 1);
+}
+
 /// What may have run is never sent again, and what is the caller's to decide comes back at once.
 #[tokio::test(start_paused = true)]
 async fn r13_only_what_surely_did_not_run_is_sent_again() {
