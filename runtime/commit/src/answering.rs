@@ -13,7 +13,8 @@ impl Request {
     pub fn answer(self, active: Active, envelope: Envelope) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
         match self.0 {
             Kind::Join(join) => active.answer_join(join, envelope),
-            Kind::Decide(attempt, verdict) => {
+            Kind::Decide(attempt, verdict, commit_ms) => {
+                active.note_commit_time(commit_ms);
                 active.decide(attempt, verdict);
                 Box::pin(async { Ok(Bytes::new()) })
             }

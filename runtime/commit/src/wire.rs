@@ -33,7 +33,8 @@ pub struct Request(pub(crate) Kind);
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Kind {
     Join(Join),
-    Decide(Attempt, Verdict),
+    /// The time of the transaction's history entries follows it, after an empty list of rows.
+    Decide(Attempt, Verdict, #[serde(skip)] Option<u64>),
     Wake,
     Order(Order),
     View(Bytes),
@@ -105,6 +106,9 @@ impl Request {
     pub fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
         Ok(match decode_with_rest(args)? {
             (Self(Kind::Join(join)), rows, access) => Self(Kind::Join(Join { rows, access, ..join })),
+            (Self(Kind::Decide(attempt, verdict, _)), Some(_), _) => {
+                Self(Kind::Decide(attempt, verdict, decode_with_rest::<Self, u64>(args)?.2))
+            }
             (request, ..) => request,
         })
     }
@@ -160,7 +164,13 @@ impl Answer {
 impl Kind {
     /// A request that belongs to no turn.
     pub(crate) fn to(self, grain: &GrainId, deadline: BootTime) -> Envelope {
-        envelope(grain, METHOD, encode(&self), deadline)
+        let mut bytes = buffer();
+        append(&mut bytes, &self);
+        if let Self::Decide(_, _, Some(commit_ms)) = self {
+            append(&mut bytes, &CarriedRows::default());
+            append(&mut bytes, &commit_ms);
+        }
+        envelope(grain, METHOD, bytes.into(), deadline)
     }
 }
 

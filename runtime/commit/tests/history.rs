@@ -1,5 +1,7 @@
 //! The history of grains (G13): what each kind of turn records, and what is read and restored from it.
 
+mod times;
+
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;

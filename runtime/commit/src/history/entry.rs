@@ -42,6 +42,9 @@ pub struct Head {
     pub(super) keep_ms: u64,
     /// When the message is due that removes old entries.
     pub(super) trim_ms: Option<u64>,
+    /// The last commit is a transaction's, and its coordinator may give the entry a later time (H1).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) learns_time: bool,
 }
 
 /// The key of an entry. Within a grain, numbers rise by one and times never fall.
@@ -138,8 +141,19 @@ pub fn counted_version(version: Version, value: Option<&Bytes>) -> u64 {
 
 impl Default for Head {
     fn default() -> Self {
-        let (since_ms, last_ms, versions, bytes, keep_ms, trim_ms) = Default::default();
-        Self { format: FORMAT, first: 1, next: 1, since_ms, last_ms, versions, bytes, keep_ms, trim_ms }
+        let (since_ms, last_ms, versions, bytes, keep_ms, trim_ms, learns_time) = Default::default();
+        Self {
+            format: FORMAT,
+            first: 1,
+            next: 1,
+            since_ms,
+            last_ms,
+            versions,
+            bytes,
+            keep_ms,
+            trim_ms,
+            learns_time,
+        }
     }
 }
 

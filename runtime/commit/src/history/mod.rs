@@ -18,6 +18,7 @@
 //! - A change that cannot be undone is recorded as a *gap*: one that is too large, or one by a build without history. The
 //!   [`Head`] has each state's version, which reveals the latter (H3).
 //! - The history is bounded in time and in bytes (H2). Secret states have none (H6).
+//! - The entries of a transaction have one time (H1), which `commit_time.rs` chooses.
 //!
 //! `entry.rs` has the stored rows, and `patch.rs` the delta encoding. `recorder.rs` builds the history's part of a commit,
 //! from the turns in `causes.rs` and the old values from `reading.rs`. `published.rs` is an entry as a topic gets it.
@@ -25,6 +26,7 @@
 //! reads the table.
 
 pub(crate) mod causes;
+pub(crate) mod commit_time;
 pub(crate) mod entry;
 pub(crate) mod journal;
 mod patch;

@@ -23,7 +23,7 @@ pub struct GrainChange {
     pub grain: String,
     /// Its number in the grain's history. Gaps, and turns that only send, take a number and have no message.
     pub number: u64,
-    /// When it was made, in milliseconds since 1970.
+    /// When it was made, in milliseconds since 1970. The same in all grains of a transaction.
     pub at_ms: u64,
     /// The name of the build that has made it.
     pub build: String,

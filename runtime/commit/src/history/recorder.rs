@@ -18,6 +18,7 @@ use millet_core::{
 };
 
 use super::{
+    commit_time::new_position,
     entry::{Changed, Entry, Head, OTHERS, Position, SLOT, Undo, counted_bytes, counted_version, encode},
     published::{ChangeTopic, GrainChange},
     reading::{RowValues, Source, read_head},
@@ -122,6 +123,7 @@ impl Recorder {
             return Ok(None);
         }
         (draft.head.last_ms, draft.head.keep_ms) = (source.now_ms.max(self.head.last_ms), millis(terms.keep));
+        draft.head.learns_time = entry.transaction.is_some();
         if !self.gaps.is_empty() {
             let (gaps, unrecorded_since_ms) = (self.gaps.clone(), Some(self.head.last_ms));
             draft.append(encode(&Entry { gaps, unrecorded_since_ms, ..Entry::default() }));
@@ -187,6 +189,7 @@ impl Recorder {
                 draft.note_version(part, version);
             } else if part.write().slot == SLOT {
                 (own, self.version) = (Some(part), version);
+                new_position(part).into_iter().for_each(|position| draft.note_time(position.at_ms));
             }
         }
         let corrected =
@@ -202,6 +205,11 @@ impl Recorder {
 }
 
 impl Draft {
+    /// Its transaction has got this time (H1).
+    pub(super) fn note_time(&mut self, at_ms: u64) {
+        self.head.last_ms = self.head.last_ms.max(at_ms);
+    }
+
     fn head_row(&self) -> RowChange {
         (Position::default().key(), Some(encode(&self.head)))
     }

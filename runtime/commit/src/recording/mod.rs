@@ -5,7 +5,10 @@
 
 mod operator;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 use millet_core::{
     BoxFuture, Envelope, ErrorKind, limits,
@@ -56,6 +59,13 @@ impl Active {
     pub(crate) fn forget_sender(&self, message: &Message) {
         if self.resident.history().is_some() {
             self.journal().senders.lock().remove(&message.request);
+        }
+    }
+
+    /// The transaction that holds the grain has got this time. Call it before the verdict takes effect (H1).
+    pub(crate) fn note_commit_time(&self, at_ms: Option<u64>) {
+        if let Some(at_ms) = at_ms.filter(|_| self.resident.history().is_some()) {
+            self.journal().commit_ms.fetch_max(at_ms, Ordering::Relaxed);
         }
     }
 

@@ -24,6 +24,9 @@ pub struct Members {
     /// What the call wanted that has met a conflict. On the wire it follows the answer.
     #[serde(skip)]
     pub wanted: Access,
+    /// The time to which the coordinator has moved the entries of their histories. It travels with the verdict (H1).
+    #[serde(skip)]
+    pub commit_ms: Option<u64>,
 }
 
 /// A held grain.

@@ -14,7 +14,7 @@ use crate::{
     Active,
     active::queue::CommitOutcome,
     errors::fail,
-    history::entry::name_partners,
+    history::{commit_time, entry::name_partners},
     rules::{
         Verdict, ending,
         fault::AbortReason,
@@ -39,6 +39,8 @@ impl Coordinator {
     pub(super) async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
         let mut parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
         name_partners(&mut parts);
+        members.commit_ms = commit_time::agree(&mut parts);
+        self.root.note_commit_time(members.commit_ms);
         let commit = match Commit::new(parts) {
             Ok(commit) => commit,
             Err(error) => {
@@ -212,24 +214,33 @@ impl Coordinator {
         let held = members.held.iter().map(|member| (&member.grain, Some(member.session)));
         for (grain, session) in held.chain(members.unanswered.iter().map(|grain| (grain, None))) {
             if *grain != self.call.target {
-                self.send_verdict(grain, session, verdict);
+                self.send_verdict(grain, session, verdict, members.commit_ms);
             }
         }
     }
 
     /// A grain that does not get the verdict waits until the deadline, and may end then (T1).
-    fn send_verdict(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
+    fn send_verdict(
+        &self,
+        grain: &GrainId,
+        session: Option<SessionId>,
+        verdict: Verdict,
+        commit_ms: Option<u64>,
+    ) {
         let peer = session.filter(|session| *session != self.attempt.timestamp.session);
         // A call would wait for a shard that is being handed over, and the shard waits for this verdict.
         if peer.is_none() {
-            self.find_here(grain).inspect(|here| here.decide(self.attempt, verdict));
+            if let Some(here) = self.find_here(grain) {
+                here.note_commit_time(commit_ms);
+                here.decide(self.attempt, verdict);
+            }
             if session.is_some() {
                 return;
             }
         }
         let (node, until) = (self.root.node().clone(), self.until);
-        let mut envelope =
-            Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(VERDICT_TIMEOUT));
+        let mut envelope = Kind::Decide(self.attempt, verdict, commit_ms)
+            .to(grain, node.clock.boottime().after(VERDICT_TIMEOUT));
         let sent = peer.and_then(|peer| node.owners.send_to(peer, &mut envelope));
         let delivery = async move {
             if let Some(sent) = sent
