@@ -54,7 +54,7 @@ const cause = ({ method, caller, sender, user }) =>
 /** @param {string} grain as TYPE/KEY */
 function linkTo(grain) {
   const [type, ...key] = grain.split("/");
-  return grainLink({ type, key: key.join("/") });
+  return type === "millet.Reminder" ? grain : grainLink({ type, key: key.join("/") });
 }
 
 /** @param {Admin.GrainName} name @param {string} number */

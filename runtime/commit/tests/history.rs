@@ -243,6 +243,10 @@ impl Nomad {
         }
         Ok(())
     }
+    async fn plan_to_dig(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.remind::<nomad::Dig>("dig", nomad::DigArgs { gems: 5 }, millet::reminders::Schedule::after(HOUR))
+            .await
+    }
     async fn bank(&mut self, ctx: &Ctx<Self>) -> Result<u32, PlatformError> {
         self.gold.save(ctx).await.map(|()| *self.gold)
     }

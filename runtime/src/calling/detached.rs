@@ -20,7 +20,7 @@ use crate::deps::Deps;
 
 /// The entry of a request's context that marks the call of a reminder. Millet repeats such a call at its own pace, so its
 /// panics put no grain into quarantine.
-pub const REPEATED_CALL: &str = "millet-reminder";
+pub const REPEATED_CALL: &str = millet_commit::history::REMINDER_ENTRY;
 
 /// What a stored call needs beside its target and arguments.
 #[derive(Clone, Copy, Debug)]

@@ -10,6 +10,11 @@ use crate::{
 
 /// The entry of a request context in which a gateway names the user.
 pub(crate) const USER: &str = "millet.user";
+/// The entry of a request context that marks the call of a reminder.
+#[doc(hidden)]
+pub const REMINDER_ENTRY: &str = "millet-reminder";
+/// How the sender of such a call begins. A restore names it, as it names the sender of a timed message (H5).
+const REMINDER: &str = "millet.Reminder/";
 /// Beyond so many, only the method of a turn is noted. A write-behind state may have any number of callers.
 const WITH_CALLERS: usize = 32;
 
@@ -28,7 +33,17 @@ impl Cause {
     pub fn of(method: &str, chain: &Chain, context: &[(String, String)]) -> Self {
         let caller = chain.frames().last().map(|frame| frame.grain.to_string());
         let user = context.iter().find(|(name, _)| name == USER).map(|(_, user)| user.clone());
-        Self { caller, user, ..Self::named(method) }
+        let sender =
+            context.iter().any(|(name, _)| name == REMINDER_ENTRY).then(|| format!("{REMINDER}{method}"));
+        Self { caller, sender, user, ..Self::named(method) }
+    }
+
+    /// Keeps only what the number of methods bounds.
+    fn without_callers(&self) -> Self {
+        Self {
+            sender: self.sender.clone().filter(|sender| sender.starts_with(REMINDER)),
+            ..Self::named(&self.method)
+        }
     }
 
     pub(crate) fn named(method: &str) -> Self {
@@ -61,7 +76,7 @@ impl Causes {
             field.leave_behind();
             let (state, is_late) = (field.slot().name, field.mode() != Mode::Through);
             let is_crowded = is_late && self.touched.len() >= WITH_CALLERS;
-            let cause = if is_crowded { Cause::named(&cause.method) } else { cause.clone() };
+            let cause = if is_crowded { cause.without_callers() } else { cause.clone() };
             let cause = Cause { since_ms: is_late.then_some(now_ms), ..cause };
             match self.touched.iter_mut().find(|(name, known)| *name == state && known.is_like(&cause)) {
                 Some((_, known)) => known.include(&cause, now_ms),

@@ -96,7 +96,7 @@ pub struct Cause {
     /// The grain that has called it, as `TYPE/KEY`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<String>,
-    /// The grain that has sent it, as `TYPE/KEY`.
+    /// The grain that has sent it, as `TYPE/KEY`. For a reminder it is `millet.Reminder/METHOD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sender: Option<String>,
     /// The player whose request has led to it.

@@ -34,6 +34,7 @@ mod published;
 pub(crate) mod reading;
 pub(crate) mod recorder;
 
+pub use causes::REMINDER_ENTRY;
 pub use entry::{Cause, Entry, Head, Position, SLOT, Undo, counted_version};
 pub use published::{ChangeTopic, GrainChange, ValueChange};
 pub use reading::{read_head, read_rows};

@@ -1,4 +1,4 @@
-//! The times of a history: one for all grains of a transaction.
+//! History and time: the one time of a transaction, reminders, and a retention that changes.
 
 use millet::{
     core::{
@@ -70,4 +70,17 @@ async fn h1_a_clock_that_is_ahead_leaves_the_times_of_each_grain_in_order() {
         }
         assert_eq!(stage.log_at(Time(ahead_ms - 1)).await.unwrap(), [0; 0]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn h5_a_reminder_is_another_side_of_the_change_that_it_has_made() {
+    let cluster = Cluster::start(1, |node| node.grain::<Nomad>().reminders()).await.unwrap();
+    let nomad = cluster.get::<NomadService>(1);
+    nomad.plan_to_dig().await.unwrap();
+    cluster.skip(2 * HOUR).await;
+    assert_eq!(nomad.dig(1).await, Ok(6));
+    let history = HistoryOf(cluster.node(0).runtime().detached(), grain_id::<NomadService>(1));
+    history.restore(Before(2), RestoreOptions::default()).await.unwrap();
+    assert_refused(history.restore(Before(1), RestoreOptions::default()).await, "a reminder");
+    assert_eq!(history.restore(Before(1), ONE_SIDED).await.unwrap().others, ["millet.Reminder/dig"]);
 }

@@ -122,8 +122,8 @@ impl Host<'_> {
         let is_one_sided = !plan.changes.is_empty() && others.len() + with_receipts.len() > 0;
         if is_one_sided && !options.one_sided && !options.dry_run {
             return Err(DataError::Refused(format!(
-                "the restore of {grain} would undo only one side of a trade, a send, a receipt or a #[once] method, and \
-                 could double or lose goods; repair it with a method instead, or add --one-sided"
+                "the restore of {grain} would undo only one side of a trade, a send, a reminder, a receipt or a #[once] \
+                 method, and could double or lose goods; repair it with a method instead, or add --one-sided"
             )));
         }
         let differences = describe(&plan.changes, &|_| false);
