@@ -38,13 +38,32 @@ pub struct Head {
     pub versions: BTreeMap<String, u64>,
     /// Of all entries, by [`counted_bytes`].
     pub(super) bytes: u64,
-    /// The retention, for a build that has none.
+    /// The retention that is in force.
     pub(super) keep_ms: u64,
     /// When the message is due that removes old entries.
     pub(super) trim_ms: Option<u64>,
     /// The last commit is a transaction's, and its coordinator may give the entry a later time (H1).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) learns_time: bool,
+    /// The bound of `bytes` that is in force. It is 0 after a commit of 0.1.2.
+    #[serde(default)]
+    pub(super) keep_bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lowering: Option<Lowering>,
+}
+
+/// How much of a history is kept.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Bounds {
+    pub(super) keep_ms: u64,
+    pub(super) keep_bytes: u64,
+}
+
+/// Lower bounds that a build has declared, and when they come into force.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Lowering {
+    pub(super) at_ms: u64,
+    pub(super) to: Bounds,
 }
 
 /// The key of an entry. Within a grain, numbers rise by one and times never fall.
@@ -141,7 +160,8 @@ pub fn counted_version(version: Version, value: Option<&Bytes>) -> u64 {
 
 impl Default for Head {
     fn default() -> Self {
-        let (since_ms, last_ms, versions, bytes, keep_ms, trim_ms, learns_time) = Default::default();
+        let (since_ms, last_ms, versions, bytes, keep_ms, trim_ms) = Default::default();
+        let (learns_time, keep_bytes, lowering) = Default::default();
         Self {
             format: FORMAT,
             first: 1,
@@ -153,6 +173,8 @@ impl Default for Head {
             keep_ms,
             trim_ms,
             learns_time,
+            keep_bytes,
+            lowering,
         }
     }
 }
@@ -264,7 +286,8 @@ mod tests {
     #[test]
     fn golden_rows() {
         let head = r#"{"format":1,"first":1,"next":1,"since_ms":0,"last_ms":0,"versions":{},"bytes":0,"keep_ms":0,"trim_ms":null}"#;
-        assert_eq!(encode(&Head::default()), head);
+        assert_eq!(Head::decode(head.as_bytes()), Some(Head::default()));
+        assert_eq!(encode(&Head::default()), head.replace("null", r#"null,"keep_bytes":0"#));
         assert_eq!(Head::decode(head.replacen('1', "2", 1).as_bytes()), None);
 
         let [old, new] =

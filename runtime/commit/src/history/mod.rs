@@ -17,7 +17,7 @@
 //! - A patch carries a hash of the value that it applies to, and is refused for another value.
 //! - A change that cannot be undone is recorded as a *gap*: one that is too large, or one by a build without history. The
 //!   [`Head`] has each state's version, which reveals the latter (H3).
-//! - The history is bounded in time and in bytes (H2). Secret states have none (H6).
+//! - The history is bounded in time and in bytes (H2), and `retention.rs` delays lower bounds. Secret states have none (H6).
 //! - The entries of a transaction have one time (H1), which `commit_time.rs` chooses.
 //!
 //! `entry.rs` has the stored rows, and `patch.rs` the delta encoding. `recorder.rs` builds the history's part of a commit,
@@ -33,6 +33,7 @@ mod patch;
 mod published;
 pub(crate) mod reading;
 pub(crate) mod recorder;
+mod retention;
 
 pub use causes::REMINDER_ENTRY;
 pub use entry::{Cause, Entry, Head, Position, SLOT, Undo, counted_version};

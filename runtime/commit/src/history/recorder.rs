@@ -19,7 +19,9 @@ use millet_core::{
 
 use super::{
     commit_time::new_position,
-    entry::{Changed, Entry, Head, OTHERS, Position, SLOT, Undo, counted_bytes, counted_version, encode},
+    entry::{
+        Bounds, Changed, Entry, Head, OTHERS, Position, SLOT, Undo, counted_bytes, counted_version, encode,
+    },
     published::{ChangeTopic, GrainChange},
     reading::{RowValues, Source, read_head},
 };
@@ -67,6 +69,12 @@ pub(crate) struct Draft {
     sent: Vec<Outgoing>,
     /// Its change is too large to be undone.
     pub(crate) is_gap: bool,
+}
+
+impl Terms<'_> {
+    fn bounds(self) -> Bounds {
+        Bounds { keep_ms: millis(self.keep), keep_bytes: self.keep_bytes }
+    }
 }
 
 impl Recorder {
@@ -122,7 +130,8 @@ impl Recorder {
         if !is_needed {
             return Ok(None);
         }
-        (draft.head.last_ms, draft.head.keep_ms) = (source.now_ms.max(self.head.last_ms), millis(terms.keep));
+        draft.note_time(source.now_ms);
+        draft.head.follow(Some(terms.bounds()), source.now_ms);
         draft.head.learns_time = entry.transaction.is_some();
         if !self.gaps.is_empty() {
             let (gaps, unrecorded_since_ms) = (self.gaps.clone(), Some(self.head.last_ms));
@@ -131,9 +140,9 @@ impl Recorder {
         if has_sent || !changed.is_empty() || !entry.gaps.is_empty() {
             draft.describe(source, terms, (parts, &changed), entry)?;
         }
-        if draft.head.bytes > terms.keep_bytes {
+        if draft.head.bytes > draft.head.keep_bytes {
             let row_count = 1 + draft.rows.len() + parts.iter().map(|part| part.rows().len()).sum::<usize>();
-            let (room, bytes) = (limits::COMMIT_ROWS.saturating_sub(row_count), terms.keep_bytes);
+            let (room, bytes) = (limits::COMMIT_ROWS.saturating_sub(row_count), draft.head.keep_bytes);
             Box::pin(draft.remove_old(source, bytes - bytes / BATCHES, room)).await?;
         }
         draft.ensure_trim(source);
@@ -144,14 +153,14 @@ impl Recorder {
     pub(crate) async fn trim(
         &self,
         source: &Source<'_>,
-        keep: Option<Duration>,
+        terms: Option<Terms<'_>>,
         due_ms: u64,
     ) -> Result<Option<Draft>, StoreError> {
         let mut draft = self.begin();
         if draft.head.trim_ms.take() != Some(due_ms) {
             return Ok(None);
         }
-        draft.head.keep_ms = keep.map_or(self.head.keep_ms, millis);
+        draft.head.follow(terms.map(Terms::bounds), source.now_ms);
         match draft.remove_old(source, u64::MAX, limits::PAGE_ITEMS).await? {
             Some(oldest_ms) => draft.plan_trim(source, draft.trim_time(oldest_ms)),
             None if draft.rows.is_empty() || draft.head.first == draft.head.next => {}
@@ -205,7 +214,7 @@ impl Recorder {
 }
 
 impl Draft {
-    /// Its transaction has got this time (H1).
+    /// Its commit has this time, unless the history has a later one (H1).
     pub(super) fn note_time(&mut self, at_ms: u64) {
         self.head.last_ms = self.head.last_ms.max(at_ms);
     }
@@ -247,7 +256,7 @@ impl Draft {
         let mut json = encode(&entry);
         if entry.undo.len() < changed.len()
             || json.len() + RESERVE_BYTES > room
-            || json.len() as u64 > terms.keep_bytes
+            || json.len() as u64 > self.head.keep_bytes
         {
             entry.gaps.extend(
                 BTreeSet::from_iter(changed.iter().map(|one| one.state)).into_iter().map(String::from),
@@ -307,7 +316,8 @@ impl Draft {
     }
 
     fn trim_time(&self, entry_ms: u64) -> u64 {
-        entry_ms.saturating_add(self.head.keep_ms).saturating_add(self.pause_ms())
+        let expired_ms = entry_ms.saturating_add(self.head.keep_ms).saturating_add(self.pause_ms());
+        self.head.lowering.map_or(expired_ms, |lowering| lowering.at_ms.min(expired_ms))
     }
 
     fn pause_ms(&self) -> u64 {

@@ -153,12 +153,11 @@ impl Active {
 
     /// The turn of the message that removes expired entries (H2). It needs no grain, and no type with history.
     pub(crate) async fn trim_history(&self, due_ms: u64) -> Result<(), ErrorKind> {
-        let (source, keep) =
-            (self.source().map_err(unrecorded)?, self.resident.history().map(|terms| terms.keep));
+        let (source, terms) = (self.source().map_err(unrecorded)?, self.resident.history());
         // The next change opens it again.
         *self.journal().recorder.lock().await = None;
         let recorder = self.with_retries(|| Recorder::open(&source, &[])).await?;
-        let mut draft = self.with_retries(|| recorder.trim(&source, keep, due_ms)).await?;
+        let mut draft = self.with_retries(|| recorder.trim(&source, terms, due_ms)).await?;
         let parts: Vec<Part> = draft.iter_mut().map(|draft| recorder.part(&source, draft)).collect();
         self.stage(&mut |_| {}, Changes { needs_commit: !parts.is_empty(), parts, recorded: None });
         Ok(())

@@ -84,3 +84,28 @@ async fn h5_a_reminder_is_another_side_of_the_change_that_it_has_made() {
     assert_refused(history.restore(Before(1), RestoreOptions::default()).await, "a reminder");
     assert_eq!(history.restore(Before(1), ONE_SIDED).await.unwrap().others, ["millet.Reminder/dig"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn h2_lower_bounds_remove_nothing_for_a_week() {
+    let long: fn(GrainOptions) -> GrainOptions = |options| options.history(30 * 24 * HOUR);
+    let short: fn(GrainOptions) -> GrainOptions = |options| options.history(HOUR / 2).history_bytes(4096);
+    let mut stage = Stage::with(long).await;
+    let start = Time(stage.mark().await);
+    for item in 0..40 {
+        stage.run(1, vec![Add(item)]).await;
+    }
+    // The rollback ends the first week, so the second deployment has its own.
+    for (options, item) in [(short, 40), (long, 41), (short, 42)] {
+        stage.deploy(options).await;
+        stage.run(1, vec![Add(item)]).await;
+        stage.cluster.skip(6 * 24 * HOUR).await;
+        pass(11 * SECOND).await;
+        assert_eq!(stage.history_rows().await.len(), item as usize + 2);
+        if item == 41 {
+            assert_eq!(stage.log_at(start).await.unwrap(), [0; 0]);
+        }
+    }
+    stage.cluster.skip(25 * HOUR).await;
+    pass(11 * SECOND).await;
+    assert_eq!(stage.history_rows().await.len(), 1);
+}
