@@ -1,6 +1,6 @@
 //! The difference of two versions of a grain, down to the fields of their JSON, for people. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
@@ -13,6 +13,8 @@ const ITEMS: usize = 200;
 const TEXT_BYTES: usize = 300;
 /// Values below this depth are compared as a whole.
 const DEPTH: usize = 12;
+/// Two lists without duplicates are compared as sets if more elements than this have changed their position.
+const MOVES: usize = 8;
 
 /// A state or a row with two values. `None`: it does not exist.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,9 +75,12 @@ impl Differences {
     /// Adds one item at least: values whose parts are the same differ in their spelling.
     fn compare(&mut self, at: Difference, [old, new]: [Option<&str>; 2], depth: usize) {
         let parts = old.zip(new).filter(|_| depth > 0).and_then(|(old, new)| paired_parts(old, new));
-        let mut parts = parts.unwrap_or_default();
+        let (mut parts, is_reordered) = parts.unwrap_or_default();
         parts.retain(|(_, [old, new])| old != new);
-        if parts.is_empty() {
+        if is_reordered {
+            let path = cut(&format!("{} (order)", at.path));
+            self.add(Difference { path, old: old.map(cut), new: new.map(cut), ..at.clone() });
+        } else if parts.is_empty() {
             return self.add(Difference { old: old.map(cut), new: new.map(cut), ..at });
         }
         for (step, values) in parts {
@@ -99,10 +104,10 @@ impl Differences {
 type Pair<'a> = (String, [Option<&'a str>; 2]);
 
 /// The members of two objects by name, or the elements of two lists by position. They stay text, so no number is rounded.
-fn paired_parts<'a>(old: &'a str, new: &'a str) -> Option<Vec<Pair<'a>>> {
+/// Also says whether elements that it leaves out have changed their order.
+fn paired_parts<'a>(old: &'a str, new: &'a str) -> Option<(Vec<Pair<'a>>, bool)> {
     if let Some((old, new)) = elements(old).zip(elements(new)) {
-        let pair = |n| (format!("[{n}]"), [old.get(n).copied(), new.get(n).copied()]);
-        return Some((0..old.len().max(new.len())).map(pair).collect());
+        return Some(paired_elements(&old, &new));
     }
     let mut pairs = BTreeMap::<_, [_; 2]>::new();
     for (side, json) in [old, new].into_iter().enumerate() {
@@ -110,7 +115,20 @@ fn paired_parts<'a>(old: &'a str, new: &'a str) -> Option<Vec<Pair<'a>>> {
             pairs.entry(format!(".{name}")).or_default()[side] = Some(value);
         }
     }
-    Some(Vec::from_iter(pairs))
+    Some((Vec::from_iter(pairs), false))
+}
+
+/// A `HashSet` has another order in each process, and a removal moves all later elements. Those that only move are left out.
+fn paired_elements<'a>(old: &[&'a str], new: &[&'a str]) -> (Vec<Pair<'a>>, bool) {
+    let [in_old, in_new] = [old, new].map(|list| BTreeSet::from_iter(list.iter().copied()));
+    let moved = old.iter().enumerate().filter(|(n, one)| in_new.contains(*one) && new.get(*n) != Some(*one));
+    let are_sets = in_old.len() == old.len() && in_new.len() == new.len() && moved.count() > MOVES;
+    let is_shared = |one: &&str| are_sets && in_old.contains(*one) && in_new.contains(*one);
+    let pair = |n: usize| {
+        (format!("[{n}]"), [old, new].map(|list| list.get(n).copied().filter(|one| !is_shared(one))))
+    };
+    let [before, after] = [old, new].map(|list| Vec::from_iter(list.iter().copied().filter(is_shared)));
+    ((0..old.len().max(new.len())).map(pair).collect(), before != after)
 }
 
 fn elements(list: &str) -> Option<Vec<&str>> {
@@ -153,6 +171,20 @@ mod tests {
                 ("", Some("[]"), Some("[ ]")),
             ]
         );
+    }
+
+    #[test]
+    fn elements_that_have_only_moved_are_one_difference_at_most() {
+        let list = |ids: &mut dyn Iterator<Item = u32>| serde_json::to_string(&Vec::from_iter(ids)).unwrap();
+        let paths = |new: String| {
+            let found = describe(&[changed("s", &list(&mut (0..300)), &new)], &|_| false).items;
+            Vec::from_iter(found.into_iter().map(|it| (it.path, it.old.is_some(), it.new.is_some())))
+        };
+        let hashed = paths(list(&mut (0..301).rev()));
+        assert_eq!(hashed, [(" (order)".into(), true, true), ("[0]".into(), false, true)]);
+        assert_eq!(paths(list(&mut (1..300))), [("[0]".into(), true, false)]);
+        let swapped = paths(list(&mut [1, 0].into_iter().chain(2..300)));
+        assert_eq!(swapped, [("[0]".into(), true, true), ("[1]".into(), true, true)]);
     }
 
     #[test]
