@@ -1,7 +1,10 @@
-//! `milletctl history`: `search` lists and finds changes; `past` shows, compares and restores. `when` reads times.
+//! `milletctl history`: `search` lists and finds changes; `past` shows and compares. `restore` puts grains back, and
+//! `sides` is its guard. `when` reads times.
 
 mod past;
+mod restore;
 mod search;
+mod sides;
 mod when;
 
 use clap::Subcommand;
@@ -19,8 +22,8 @@ pub enum Command {
     Show(past::Show),
     /// What has changed in a grain between two times, or by one change.
     Diff(past::Diff),
-    /// Shows the difference, and puts a grain back in one commit. That can be undone too.
-    Restore(past::Restore),
+    /// Shows the difference, and puts grains back, each in one commit. That can be undone too.
+    Restore(restore::Restore),
 }
 
 impl Command {

@@ -1,21 +1,19 @@
-//! Shows a grain as it was, compares two points of its history, and restores it.
-
-use std::io::{IsTerminal as _, stdin};
+//! Shows a grain as it was, and compares two points of its history.
 
 use clap::Args;
 use millet_proto::admin::{
-    DiffPastRequest, GrainName, HistoryPoint, PastValue, RestoreGrainRequest, RestoreGrainResponse,
-    ShowPastRequest, ShowPastResponse, WriteOptions, history_point::Point,
+    DiffPastRequest, GrainName, HistoryPoint, PastValue, ShowPastRequest, ShowPastResponse,
+    history_point::Point,
 };
 
 use super::when::parse_time;
 use crate::{
     data::difference,
-    exit::{Exit, Trouble},
-    input::{name, shown},
-    output::{Answer, Column, col, fields, tell},
+    exit::Trouble,
+    input::name,
+    output::{Answer, Column, col},
     session::Session,
-    write::{Confirmation, Write, fresh_id},
+    write::fresh_id,
 };
 
 /// An answer ends after about so many states and rows.
@@ -24,13 +22,13 @@ const VALUES: usize = 10_000;
 /// An instant in a grain's history.
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-struct At {
+pub(super) struct At {
     /// At this time: 2026-03-01T14:30:00Z, or 15m for so long ago.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    at: Option<u64>,
+    pub(super) at: Option<u64>,
     /// Just before the change with this number in `history list`.
     #[arg(long, value_name = "CHANGE")]
-    before: Option<u64>,
+    pub(super) before: Option<u64>,
 }
 
 #[derive(Args)]
@@ -65,25 +63,6 @@ pub struct Diff {
     /// Only this state or table.
     #[arg(long)]
     state: Option<String>,
-}
-
-#[derive(Args)]
-pub struct Restore {
-    /// Type and key, as in realm.Player/42.
-    #[arg(value_name = "TYPE/KEY", value_parser = name)]
-    grain: GrainName,
-    #[command(flatten)]
-    at: At,
-    /// Also undoes this grain's side of trades, sends and receipts. Goods may then exist twice, or be lost.
-    #[arg(long)]
-    one_sided: bool,
-    /// Refused unless this is the number of the grain's last change.
-    #[arg(long, value_name = "CHANGE")]
-    if_change: Option<u64>,
-    #[command(flatten)]
-    write: Write,
-    #[command(flatten)]
-    confirmation: Confirmation,
 }
 
 const COLUMNS: &[Column<PastValue>] = &[
@@ -134,52 +113,6 @@ impl Diff {
     }
 }
 
-impl Restore {
-    pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
-        let Self { grain, at, one_sided, write, confirmation, .. } = self;
-        let (mut history, options) =
-            (session.history().await?, write.options(session, &confirmation.confirm)?);
-        let ask = |dry_run, if_change| RestoreGrainRequest {
-            name: Some(grain.clone()),
-            at: point(at.at, at.before),
-            options: Some(WriteOptions { dry_run, ..options.clone() }),
-            one_sided: *one_sided,
-            if_change,
-        };
-        let (dry_run, subject) = (options.dry_run, shown(Some(grain)));
-        let mut plan =
-            session.read(history.restore_grain(ask(true, self.if_change.filter(|_| dry_run)))).await?;
-        tell(preview(&plan).trim_end());
-        let has_other_side = plan.others.len() + plan.with_receipts.len() > 0;
-        if dry_run && has_other_side && !plan.differences.is_empty() && !one_sided {
-            return Err(Trouble::new(
-                Exit::Failed,
-                "this undoes one side of a trade, a send, a receipt or a #[once] method, and could double or lose goods",
-                "repair it with a method instead, or add --one-sided",
-            ));
-        }
-        if !dry_run {
-            confirmation.ask(&write.once, &format!("Restore {subject:?}"))?;
-            // A person has agreed to this very difference.
-            let seen = (!confirmation.yes && stdin().is_terminal()).then_some(plan.last_change);
-            let sent = history.restore_grain(ask(false, self.if_change.or(seen)));
-            plan.result = write.send(session, &options.operation_id, sent).await?.result;
-        }
-        Ok(write.answer(&plan, plan.result.as_ref(), &subject))
-    }
-}
-
-fn preview(plan: &RestoreGrainResponse) -> String {
-    let receipts = Vec::from_iter(plan.with_receipts.iter().map(u64::to_string));
-    let facts = fields(&[
-        ("last change", plan.last_change.to_string()),
-        ("states that stay", plan.kept.join(", ")),
-        ("changes whose receipts stay", receipts.join(", ")),
-        ("shared a transaction or send", plan.others.join(", ")),
-    ]);
-    difference::text(&plan.differences, plan.omitted) + &facts
-}
-
-fn point(time_ms: Option<u64>, before: Option<u64>) -> Option<HistoryPoint> {
+pub(super) fn point(time_ms: Option<u64>, before: Option<u64>) -> Option<HistoryPoint> {
     time_ms.map(Point::TimeMs).or(before.map(Point::Before)).map(|point| HistoryPoint { point: Some(point) })
 }

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The changes that one request looks at, when the first has not found enough.
-const PAGE: u32 = 1000;
+pub(super) const PAGE: u32 = 1000;
 
 /// Chooses changes.
 #[derive(Args)]

@@ -8,4 +8,5 @@ mod inboxes;
 mod jobs;
 mod programs;
 mod repair;
+mod restore;
 mod sends;

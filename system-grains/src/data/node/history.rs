@@ -123,7 +123,8 @@ impl Host<'_> {
         if is_one_sided && !options.one_sided && !options.dry_run {
             return Err(DataError::Refused(format!(
                 "the restore of {grain} would undo only one side of a trade, a send, a reminder, a receipt or a #[once] \
-                 method, and could double or lose goods; repair it with a method instead, or add --one-sided"
+                 method, and could double or lose goods; repair it with a method instead, or add --one-sided; for \
+                 receipts and #[once] methods, --despite-receipts is enough"
             )));
         }
         let differences = describe(&plan.changes, &|_| false);
