@@ -16,6 +16,7 @@ mod history;
 mod interpreter;
 mod jobs;
 mod model;
+mod pairs;
 mod past;
 mod program;
 mod run;
