@@ -32,6 +32,7 @@
 //! | `scan`, `raw`, `error` | the tokenizer; an untyped tree; error messages with paths |
 //! | `digest`, `erased` | a hash of any value; type erasure, so that [`load`] and [`save`] are compiled once |
 //! | `keep`, `shape`, `variants`, `lost`, `twice`, `known`, `versioned` | unknown fields, and versions, of stored values |
+//! | `shrunk` | what a value loses when it is read and written again |
 //! | `resolve`, `mismatch`, `quote` | numbers and bytes that callers send as strings |
 //! | `travel`, `parameters`, `skips` | a call's arguments: from JSON to MessagePack, renamed ones, unknown ones |
 //!
@@ -56,6 +57,7 @@ mod read;
 mod resolve;
 mod scan;
 mod shape;
+mod shrunk;
 mod skips;
 mod stack;
 pub mod travel;
@@ -73,6 +75,7 @@ pub use self::{
     error::{Error, Missing},
     keep::Kept,
     quote::quote_long_integers,
+    shrunk::shrunk,
 };
 use self::{
     erased::{Place, Read, Value},

@@ -143,6 +143,16 @@ pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>, Error> {
     Ok(members)
 }
 
+/// The items of the one list that a text is, as they are written.
+pub(crate) fn items(text: &str) -> Result<Vec<&str>, Error> {
+    many(&mut Cursor::new(text), b']', |cursor| {
+        cursor.peek()?;
+        let start = cursor.at;
+        cursor.skip()?;
+        Ok(&cursor.text[start..cursor.at])
+    })
+}
+
 /// The members of the object at `cursor` that are not among `known`, by name.
 pub(crate) fn others(mut cursor: Cursor<'_>, known: &[&str]) -> Vec<String> {
     let mut others = Vec::new();

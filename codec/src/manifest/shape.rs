@@ -122,14 +122,23 @@ impl Shape {
         }
     }
 
+    /// Whether serde hides a part of it, so that a comparison of manifests cannot judge that part.
+    pub fn has_unknown_part(&self) -> bool {
+        self.has_part(&|part| matches!(part, Self::Unknown(_)))
+    }
+
     /// Whether it is `part`, or has it somewhere inside.
     pub(crate) fn contains(&self, part: &Self) -> bool {
-        self == part
+        self.has_part(&|own| own == part)
+    }
+
+    fn has_part(&self, is_it: &dyn Fn(&Self) -> bool) -> bool {
+        is_it(self)
             || match self {
-                Self::Option(inner) | Self::List(inner) | Self::Map(_, inner) => inner.contains(part),
-                Self::Tuple(items) => items.iter().any(|item| item.contains(part)),
-                Self::Struct { fields, .. } => fields.values().any(|field| field.shape.contains(part)),
-                Self::Enum { variants, .. } => variants.values().any(|variant| variant.contains(part)),
+                Self::Option(inner) | Self::List(inner) | Self::Map(_, inner) => inner.has_part(is_it),
+                Self::Tuple(items) => items.iter().any(|item| item.has_part(is_it)),
+                Self::Struct { fields, .. } => fields.values().any(|field| field.shape.has_part(is_it)),
+                Self::Enum { variants, .. } => variants.values().any(|variant| variant.has_part(is_it)),
                 _ => false,
             }
     }

@@ -28,6 +28,7 @@
 //! | `field`, `slots`, `stored`, `versions` | a type-erased field; its name and store; its JSON; upgrades |
 //! | `whole`, `paged`, `paging`, `key` | the two public tables; a paged table's read state; order-preserving keys |
 //! | `owner`, `loading`, `retry` | the activation's lease; the load at its start; the retry loop of requests to a store |
+//! | `rehearsal` | what a save would lose, for a dry run |
 //! | `moves`, `departures`, `moved_rows`, `pairing`, `drops` | unknown JSON fields of rows that move |
 //!
 //! [`save`](crate::save) writes the fields.
@@ -46,6 +47,7 @@ mod paged;
 mod paging;
 mod pairing;
 mod reading;
+pub mod rehearsal;
 pub mod retry;
 mod rows;
 mod scanning;

@@ -456,7 +456,7 @@ impl Rows {
         })
     }
 
-    fn check_size(&self, key: &[u8], json: &[u8]) -> Result<(), String> {
+    pub(crate) fn check_size(&self, key: &[u8], json: &[u8]) -> Result<(), String> {
         for (what, bytes, limit) in
             [("key", key.len(), limits::ROW_KEY_BYTES), ("value", json.len(), limits::STATE_BYTES)]
         {
@@ -479,6 +479,6 @@ fn read_key<K: RowKey>(slot: &Slot, key: &[u8]) -> Result<K, String> {
     K::from_stored(key).ok_or_else(other)
 }
 
-fn in_row(slot: &Slot, key: &[u8], why: &str) -> String {
+pub(crate) fn in_row(slot: &Slot, key: &[u8], why: &str) -> String {
     format!("row {}: {why}", slot.quote(beginning(&key::show(key), 100)))
 }

@@ -44,6 +44,17 @@ pub(crate) struct Builds {
     /// A loaded value has had unknown fields. Until then, tables need not look for any.
     pub(crate) has_unknown: AtomicBool,
     drops: OnceLock<Arc<Drops>>,
+    /// Set in a dry run. Losses then go here, and not to the log.
+    pub(crate) rehearsal: OnceLock<Box<Mutex<Losses>>>,
+}
+
+/// What a dry run has found in one stored value, in words.
+#[derive(Default)]
+pub struct Losses {
+    /// What the value would lack after its next save.
+    pub missing: Option<String>,
+    /// A field that the type does not know, beside one that gets its default.
+    pub renamed: Option<String>,
 }
 
 impl Slot {
@@ -120,7 +131,17 @@ impl Slot {
     #[inline]
     pub fn note_dropped(&self, fields: &BTreeSet<&str>) {
         if !fields.is_empty() {
-            self.drops().note(self.name, &self.listed(fields), self.remember("dropped", fields).is_some());
+            self.note_some_dropped(fields);
+        }
+    }
+
+    #[cold]
+    fn note_some_dropped(&self, fields: &BTreeSet<&str>) {
+        match self.builds.rehearsal.get() {
+            Some(losses) => losses.lock().missing = Some(self.listed(fields)),
+            None => {
+                self.drops().note(self.name, &self.listed(fields), self.remember("dropped", fields).is_some())
+            }
         }
     }
 
@@ -135,7 +156,8 @@ impl Slot {
     #[cold]
     pub(crate) fn note_if_inherited(&self, old: &[u8], new: &[u8], kept: &Kept) {
         let text = String::from_utf8_lossy;
-        if !has_id(versioned::split(new).1) && !is_same(&text(old), &text(new)) {
+        let is_saved = self.builds.rehearsal.get().is_none();
+        if is_saved && !has_id(versioned::split(new).1) && !is_same(&text(old), &text(new)) {
             self.drops().note_inherited(self.name, self.not_yet_logged("inherited", &kept.names()));
         }
     }

@@ -166,7 +166,8 @@ impl Slot {
         let Some(versions) = self.builds.versions.get().filter(|_| version < newest) else {
             return Ok((json.into(), lost));
         };
-        let upgraded = versions.read().upgrade(version, json, &mut lost).map_err(|(to, e)| {
+        let is_dry_run = self.builds.rehearsal.get().is_some();
+        let upgraded = versions.read().upgrade(version, json, &mut lost, is_dry_run).map_err(|(to, e)| {
             format!("stored state {name:?} cannot be upgraded to version {to}: {}", self.why_unreadable(&e))
         })?;
         Ok((upgraded.into(), lost))
@@ -191,6 +192,13 @@ impl Slot {
     fn note_kept(&self, kept: &Kept) {
         let state = self.name;
         self.builds.has_unknown.store(true, Ordering::Relaxed);
+        if let Some(losses) = self.builds.rehearsal.get() {
+            let words = |(missing, unknown): &(String, String)| {
+                format!("{missing} gets its default, and nobody reads the stored {}", self.quote(unknown))
+            };
+            losses.lock().renamed = kept.renamed().map(words);
+            return;
+        }
         if let Some(fields) = self.not_yet_logged("kept", &kept.names()) {
             tracing::info!(state, fields, "stored fields that this build does not know are kept as they are");
         }

@@ -8,7 +8,7 @@ use std::{
     panic::Location,
 };
 
-use millet_codec::json::{Error, Loaded, known::is_same, load, save, versioned};
+use millet_codec::json::{Error, Kept, Loaded, known::is_same, load, save, show, shrunk, versioned};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The names of unknown fields, which no function of the user can pass on.
@@ -31,7 +31,8 @@ pub(crate) struct Step {
     convert: Box<Convert>,
 }
 
-type Convert = dyn Fn(&[u8], &mut Lost) -> Result<String, Error> + Send + Sync;
+/// With `true`, it also writes the value as it was read, and adds what that lacks to the losses.
+type Convert = dyn Fn(&[u8], &mut Lost, bool) -> Result<String, Error> + Send + Sync;
 
 /// A Rust type.
 #[derive(Clone, Copy)]
@@ -50,14 +51,20 @@ impl Step {
         A: Serialize + DeserializeOwned + 'static,
         B: Serialize + DeserializeOwned + 'static,
     {
-        let convert = move |json: &[u8], lost: &mut Lost| {
+        let convert = move |json: &[u8], lost: &mut Lost, is_dry_run: bool| {
             let Loaded { value, kept } = load(json)?;
-            lost.extend(kept.iter().flat_map(|kept| kept.all()).map(str::to_owned));
+            let again = if is_dry_run { Some(show(&value, kept.as_ref(), usize::MAX)?) } else { None };
+            note_lost(json, kept, again, lost);
             Ok(save(&function(value), None)?.json)
         };
         let declared_at = Location::caller();
         Self { from: Type::of::<A>(), to: Type::of::<B>(), declared_at, convert: Box::new(convert) }
     }
+}
+
+fn note_lost(stored: &[u8], kept: Option<Kept>, again: Option<String>, lost: &mut Lost) {
+    lost.extend(kept.iter().flat_map(Kept::all).map(str::to_owned));
+    lost.extend(again.and_then(|again| shrunk(&String::from_utf8_lossy(stored), &again)));
 }
 
 impl Versions {
@@ -92,9 +99,10 @@ impl Versions {
         version: u32,
         json: &[u8],
         lost: &mut Lost,
+        is_dry_run: bool,
     ) -> Result<Vec<u8>, (u32, Error)> {
         self.upgrades.iter().filter(|(to, _)| **to > version).try_fold(json.to_vec(), |json, (to, step)| {
-            (step.convert)(&json, lost).map(String::into_bytes).map_err(|error| (*to, error))
+            (step.convert)(&json, lost, is_dry_run).map(String::into_bytes).map_err(|error| (*to, error))
         })
     }
 
@@ -105,8 +113,8 @@ impl Versions {
 
     fn downgraded(&self, json: &str) -> Option<String> {
         let ((newest, up), lost) = (self.upgrades.last_key_value()?, &mut Lost::new());
-        let older = (self.downgrade.as_ref()?.convert)(json.as_bytes(), lost).ok()?;
-        let is_whole = is_same(json, &(up.convert)(older.as_bytes(), lost).ok()?);
+        let older = (self.downgrade.as_ref()?.convert)(json.as_bytes(), lost, false).ok()?;
+        let is_whole = is_same(json, &(up.convert)(older.as_bytes(), lost, false).ok()?);
         (is_whole && versioned::split(older.as_bytes()).0 == 1).then(|| versioned::join(newest - 1, older))
     }
 }

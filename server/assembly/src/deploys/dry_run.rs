@@ -1,11 +1,13 @@
 //! Decodes stored states, rows, messages and reminders with a build's own types (D3). It does no I/O.
+//!
+//! States and rows are also encoded again, since a value that loads may still lose a part at its next save.
 
 use std::{collections::BTreeMap, mem::take};
 
 use millet_codec::manifest::{Report, Severity, Stage, is_system};
-use millet_core::{GrainId, Service as _, store::Version};
+use millet_core::{GrainId, Service as _};
 use millet_runtime::{
-    commit::fields::{field::Field, stored::panic_as_error},
+    commit::fields::{field::Field, rehearsal, slots::Losses},
     declared::Declared,
 };
 use millet_system_grains::{
@@ -107,10 +109,13 @@ impl<'a> DryRun<'a> {
         let created = self.build.program.visit(ty, &key, (store, name), &mut |field| {
             is_declared = true;
             for part in parts {
-                if let Err(why) = self.load(field, &part.content) {
-                    let fix =
-                        "make the type read them, add a version with `.upgrade(…)`, or correct them first";
-                    self.fail(format!("{subject} values"), grain, &why, fix);
+                match self.load(field, &part.content) {
+                    Ok(losses) => self.losses(&subject, part, losses),
+                    Err(why) => {
+                        let fix =
+                            "make the type read them, add a version with `.upgrade(…)`, or correct them first";
+                        self.fail(format!("{subject} values"), grain, &why, fix);
+                    }
                 }
             }
         });
@@ -130,20 +135,34 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    fn load(&mut self, field: &mut dyn Field, content: &Content) -> Result<(), String> {
+    fn losses(&mut self, subject: &str, Value { grain, name, .. }: &Value, losses: Losses) {
+        if let Some(what) = losses.missing {
+            let fix = "make the type, and the one that an `.upgrade(…)` reads, hold all that is stored";
+            self.fail(format!("{subject} losses"), grain, &what, fix);
+        } else if let Some(what) = losses.renamed {
+            // Where the shapes show, their comparison tells a renamed field from one that was removed long ago.
+            let states = self.build.manifest().types.get(grain.ty.as_str()).map(|ty| &ty.states);
+            if states.and_then(|states| states.get(name)).is_none_or(|state| state.value.has_unknown_part()) {
+                let fix = "if they are one field, keep its stored name with `#[serde(rename)]`";
+                self.fail(format!("{subject} renamed field"), grain, &what, fix);
+            }
+        }
+    }
+
+    fn load(&mut self, field: &mut dyn Field, content: &Content) -> Result<Losses, String> {
         let [states, rows, ..] = &mut self.counts;
         let loaded = match (content, field.table()) {
             (Content::State(value), _) => {
                 *states += 1;
-                panic_as_error(|| field.load(Version(0), Some(value)))
+                rehearsal::of_state(field, value)
             }
             (Content::Row(key, value), Some(table)) => {
                 *rows += 1;
                 self.table_bytes += key.len() + value.len();
-                table.fits(key, value)
+                rehearsal::of_row(table, key, value)
             }
             (Content::End { row_count }, Some(table)) => {
-                return table.fits_size(*row_count, take(&mut self.table_bytes));
+                return table.fits_size(*row_count, take(&mut self.table_bytes)).map(|()| Losses::default());
             }
             (Content::Row(..) | Content::End { .. }, None) => {
                 return Err("this build declares a plain state".into());
