@@ -9,8 +9,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_codec::manifest::{State, is_system, signature::Signature};
-use millet_commit::fields::field::Visitor;
+use millet_codec::manifest::{self, State, is_system, signature::Signature};
+use millet_commit::fields::field::{Mode, Visitor};
 use millet_core::{
     ClientMark, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
     marks::{Audience, Marks},
@@ -47,6 +47,7 @@ pub struct Declared {
     pub service: ServiceInfo,
     pub options: GrainOptions,
     pub signatures: &'static [Signature],
+    pub once_by: &'static [(&'static str, &'static str)],
     pub aliases: Aliases,
     pub client: &'static [(&'static str, ClientMark)],
     pub marks: &'static [(MethodId, Marks)],
@@ -61,6 +62,7 @@ impl Declared {
             service: ServiceInfo::of::<G::Service>(),
             options: G::options(),
             signatures: G::Service::SIGNATURES,
+            once_by: G::Service::ONCE_BY,
             aliases: G::Service::ALIASES,
             client: G::Service::CLIENT,
             marks: G::Service::MARKS,
@@ -98,8 +100,8 @@ impl Program {
 
     /// The states and tables of the grain with this key. An error says why it cannot be created.
     pub fn states(&self, ty: &Declared, key: &Key) -> Result<BTreeMap<String, State>, String> {
-        let (sample, mut states) = (Sample::new(self), BTreeMap::new());
-        sample.create(ty, key, &mut |_| {})?;
+        let (sample, mut states, mut modes) = (Sample::new(self), BTreeMap::new(), Vec::new());
+        sample.create(ty, key, &mut |field| modes.push((field.slot().clone(), field.mode())))?;
         for ((store, slot), layout) in sample.slots.into_inner().into_iter().zip(sample.layouts.into_inner())
         {
             let name = if states.contains_key(slot.name) {
@@ -108,8 +110,17 @@ impl Program {
                 slot.name.into()
             };
             let (versions, downgrades) = (slot.versions().into_inner(), slot.has_downgrade());
-            let (row_key, value) = (layout.row_key(), layout.value.shape());
-            states.insert(name, State { store, versions, downgrades, row_key, value });
+            let (row_key, (value, sets)) = (layout.row_key(), layout.value.shape_and_sets());
+            let mode = match modes.iter().find(|(own, _)| Arc::ptr_eq(own, &slot)).map(|(_, mode)| *mode) {
+                Some(Mode::Through) | None => manifest::Mode::Through,
+                Some(Mode::Behind(ms)) => manifest::Mode::BehindMs(ms.into()),
+                Some(Mode::Manual) => manifest::Mode::Manual,
+            };
+            let (secret, never_restored) = (slot.is_secret(), slot.is_never_restored());
+            states.insert(
+                name,
+                State { store, versions, downgrades, row_key, value, sets, mode, secret, never_restored },
+            );
         }
         Ok(states)
     }

@@ -1,7 +1,8 @@
 //! Compares two builds, for the way forward and the way back (D1). Types, states and topics are here; `methods` has
-//! calls and clients, and `values` says what a misfit of two shapes means.
+//! calls and clients, `terms` has retentions and options, and `values` says what a misfit of two shapes means.
 
 mod methods;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -33,6 +34,7 @@ pub fn compare(old: &Manifest, new: &Manifest) -> Result<Report, ManifestError> 
         report.versions(name, was.versions, is.versions);
         report.states(name, was, is);
         report.methods(name, was, is, new);
+        report.terms(name, was, is);
     }
     old.topics.iter().for_each(|(name, was)| report.topic(name, was, new.topics.get(name)));
     let methods = || old.types.values().flat_map(|ty| ty.methods.values());
@@ -149,10 +151,13 @@ impl Report {
             return self.add((Unjudged, Forward), &format!("{ty} states"), why, fix);
         }
         for (name, was) in &old.states {
-            let kind = if was.row_key.is_some() { "table" } else { "state" };
+            let kind = was.kind();
             let subject = format!("{ty} {kind} {name}");
             if let Some(is) = new.states.get(name) {
                 self.state(&subject, was, is);
+                if old.terms.and(new.terms).is_some() && was.versions.1 == is.versions.1 {
+                    self.sets(&subject, was, is);
+                }
                 continue;
             }
             let added = new.states.iter().filter(|(name, _)| !old.states.contains_key(*name));
@@ -217,6 +222,9 @@ impl Report {
         };
         self.compare_partitions(name, was.partitions, is.partitions);
         self.both_ways(Flow::Fixed, subject, &was.message, &is.message);
+        if let Some((was, is)) = was.retention.zip(is.retention) {
+            self.retention(subject, was, is, ["`.keep_for(…)`", "`.keep_bytes(…)`"]);
+        }
         self.closed(subject, &was.open_to, &is.open_to);
         if was.open_to.contains("outside_readers") {
             self.values((Flow::Answer, Clients), subject, &is.message, &was.message);

@@ -47,6 +47,28 @@ pub struct Grain {
     pub protobuf: bool,
     /// Its methods.
     pub methods: BTreeMap<String, Method>,
+    /// `None` in a manifest of 0.1.2. That also lacks the options of states, `once_by` and `transaction`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub terms: Option<Terms>,
+}
+
+/// For how long a grain type keeps what Millet stores beside its states.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Terms {
+    /// The answers of `#[once]` methods.
+    pub answers_ms: u64,
+    /// `None` for a type without history.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub history: Option<Retention>,
+}
+
+/// The bounds of a grain's history, or of a topic's partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Retention {
+    /// The age of its oldest entry.
+    pub ms: u64,
+    /// The size of all entries.
+    pub bytes: u64,
 }
 
 /// What all nodes of a cluster must agree on for a type (D2).
@@ -74,6 +96,47 @@ pub struct State {
     pub row_key: Option<Shape>,
     /// The state's value, or a row's.
     pub value: Shape,
+    /// The paths of the lists in `value` that are sets. They are no [`Shape`], because 0.1.2 refuses one that it lacks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sets: BTreeSet<String>,
+    /// When it is saved.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub mode: Mode,
+    /// Operators do not see it, and it has no history.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub secret: bool,
+    /// A restore leaves it as it is.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub never_restored: bool,
+}
+
+impl State {
+    pub(crate) fn kind(&self) -> &'static str {
+        if self.row_key.is_some() { "table" } else { "state" }
+    }
+}
+
+/// When a state is saved. A greater one can lose more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// Before the turn's reply leaves.
+    #[default]
+    Through,
+    /// At most so long after a change.
+    BehindMs(u64),
+    /// When the grain says so.
+    Manual,
+}
+
+/// How a method comes into a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Transaction {
+    /// It joins its caller's, or begins one.
+    BeginOrJoin,
+    /// It only joins.
+    Join,
 }
 
 /// A method.
@@ -85,6 +148,12 @@ pub struct Method {
     /// Its answers are stored.
     #[serde(default, skip_serializing_if = "is_default")]
     pub once: bool,
+    /// The parameter that names its request, or `field 3` of a protobuf request. `None`: the caller's id does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub once_by: Option<String>,
+    /// `None` if it runs in no transaction.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub transaction: Option<Transaction>,
     /// It answers with a stream of results.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stream: bool,
@@ -107,6 +176,9 @@ pub struct Topic {
     pub open_to: BTreeSet<String>,
     /// Its messages.
     pub message: Shape,
+    /// `None` in a manifest of 0.1.2.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub retention: Option<Retention>,
 }
 
 /// Why two builds cannot be compared.

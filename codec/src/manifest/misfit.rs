@@ -55,14 +55,22 @@ pub(crate) fn misfits<'a>(
     read: &'a Shape,
     by: Match,
 ) -> Vec<(String, Misfit<'a>)> {
-    let mut search = Search { by, found: Vec::new() };
+    let mut search = Search { by, found: Vec::new(), lists: Vec::new() };
     search.value(path, written, read);
     search.found
+}
+
+/// The paths at which both shapes have a list.
+pub(crate) fn common_lists(written: &Shape, read: &Shape) -> Vec<String> {
+    let mut search = Search { by: Match::ByName, found: Vec::new(), lists: Vec::new() };
+    search.value("", written, read);
+    search.lists
 }
 
 struct Search<'a> {
     by: Match,
     found: Vec<(String, Misfit<'a>)>,
+    lists: Vec<String>,
 }
 
 type Fields = BTreeMap<String, Field>;
@@ -75,7 +83,10 @@ impl<'a> Search<'a> {
             (Option(written), Option(read)) => return self.value(path, written, read),
             (Unit, Option(_)) | (Char, Text) | (F32, F64) => return,
             (_, Option(read)) => return self.value(path, written, read),
-            (List(written), List(read)) => return self.value(&format!("{path}[]"), written, read),
+            (List(written), List(read)) => {
+                self.lists.push(path.into());
+                return self.value(&format!("{path}[]"), written, read);
+            }
             (Tuple(items), List(read)) => {
                 return items.iter().for_each(|item| self.value(&format!("{path}[]"), item, read));
             }

@@ -35,7 +35,10 @@ pub mod signature;
 mod trace;
 
 pub use compare::{check_same_game, compare};
-pub use document::{Grain, Manifest, ManifestError, Method, Routing, State, Topic, is_system};
+pub use document::{
+    Grain, Manifest, ManifestError, Method, Mode, Retention, Routing, State, Terms, Topic, Transaction,
+    is_system,
+};
 pub use report::{Finding, Report, Severity, Stage};
 pub use shape::{Absent, Field, Shape};
 pub use trace::Tracer;

@@ -36,14 +36,24 @@ pub(crate) enum Input {
 pub(crate) enum Asked {
     Scalar(Shape),
     Option,
-    List,
+    /// With the name of the Rust type.
+    List(&'static str),
     Tuple(usize),
     Map,
-    Struct { name: &'static str, fields: Names, expects: String },
+    Struct {
+        name: &'static str,
+        fields: Names,
+        expects: String,
+    },
     StructVariant(Names),
-    Enum { name: &'static str, variants: Names },
+    Enum {
+        name: &'static str,
+        variants: Names,
+    },
     Identifier,
-    Anything { expects: String },
+    Anything {
+        expects: String,
+    },
 }
 
 /// How a read has ended.
@@ -102,6 +112,13 @@ impl Input {
         self.stop(Asked::Struct { name, fields, expects: visitor.to_string() })
     }
 
+    fn stop_at_list(&self, len: Option<usize>, rust_type: &'static str) -> Ended {
+        self.stop(match len {
+            Some(len) => Asked::Tuple(len),
+            None => Asked::List(rust_type),
+        })
+    }
+
     fn stop_at_anything(&self, visitor: &dyn Expected) -> Ended {
         self.stop(Asked::Anything { expects: visitor.to_string() })
     }
@@ -117,7 +134,9 @@ impl Input {
 
     /// Reads a list of `len` items, or of any length.
     fn list<'de, V: Visitor<'de>>(&self, len: Option<usize>, visitor: V) -> Result<V::Value, Ended> {
-        let Self::List(items) = self else { return Err(self.stop(len.map_or(Asked::List, Asked::Tuple))) };
+        let Self::List(items) = self else {
+            return Err(self.stop_at_list(len, std::any::type_name::<V::Value>()));
+        };
         visitor.visit_seq(Items(items.iter()))
     }
 }

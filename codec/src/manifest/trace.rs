@@ -4,7 +4,7 @@
 //! missing, or there twice. Those probes need samples of other fields; without one, the answer is "unknown".
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
@@ -42,8 +42,14 @@ impl Tracer {
 
     /// Runs the type's `Deserialize` a few times for each of its parts. A panic there counts as a refusal.
     pub fn shape(self) -> Shape {
+        self.shape_and_sets().0
+    }
+
+    /// The [`shape`](Self::shape), and the paths of its lists that are sets, as findings write them.
+    pub fn shape_and_sets(self) -> (Shape, BTreeSet<String>) {
         let read = |input| catch_unwind(AssertUnwindSafe(|| self.0(&input))).unwrap_or(Stop::Refused);
-        Trace::default().part(&read).0
+        let mut trace = Trace::default();
+        (trace.part("", &read).0, trace.sets)
     }
 }
 
@@ -63,23 +69,25 @@ type Traced = (Shape, Vec<Input>);
 struct Trace {
     /// The structs and enums around the current place.
     around: Vec<&'static str>,
-    depth: usize,
+    /// One step for each level down to the current place.
+    path: Vec<String>,
+    sets: BTreeSet<String>,
     part_count: usize,
 }
 
 impl Trace {
-    /// The shape at a place, and a value that is accepted there.
-    fn part(&mut self, at: Place<'_>) -> (Shape, Option<Input>) {
+    /// The shape at a place one `step` further in, and a value that is accepted there.
+    fn part(&mut self, step: &str, at: Place<'_>) -> (Shape, Option<Input>) {
         self.part_count += 1;
-        if self.depth == Shape::DEPTH || self.part_count > Shape::PARTS {
+        if self.path.len() == Shape::DEPTH || self.part_count > Shape::PARTS {
             return (Shape::too_large(), None);
         }
-        self.depth += 1;
+        self.path.push(step.into());
         let (shape, samples) = match at(Input::Hole) {
             Stop::Asked(asked) => self.answer(at, asked),
             _ => unknown("its own `Deserialize` hides it"),
         };
-        self.depth -= 1;
+        self.path.pop();
         (shape, samples.into_iter().find(|sample| accepts(at, sample.clone())))
     }
 
@@ -87,11 +95,15 @@ impl Trace {
         match asked {
             Asked::Scalar(shape) => (shape, scalars()),
             Asked::Option => {
-                let (inner, _) = self.part(&|value| at(Input::Some(value.into())));
+                let (inner, _) = self.part("", &|value| at(Input::Some(value.into())));
                 (Shape::Option(inner.into()), vec![Input::None])
             }
-            Asked::List => {
-                let (item, sample) = self.part(&|item| at(Input::List(vec![last(item)])));
+            Asked::List(rust_type) => {
+                // serde reads a set as a list, so only the name of its type tells.
+                if rust_type.split('<').next().is_some_and(|name| name.ends_with("Set")) {
+                    self.sets.insert(self.path.concat());
+                }
+                let (item, sample) = self.part("[]", &|item| at(Input::List(vec![last(item)])));
                 (Shape::List(item.into()), vec![Input::List(vec![]), Input::List(Vec::from_iter(sample))])
             }
             Asked::Tuple(len) => self.tuple(at, len),
@@ -126,7 +138,9 @@ impl Trace {
         }
         let (mut shapes, mut samples) = (Vec::new(), Vec::new());
         while shapes.len() < len && shapes.len() == samples.len() {
-            let (shape, sample) = self.part(&|item| at(Input::List([&samples[..], &[last(item)]].concat())));
+            let step = format!(".{}", shapes.len());
+            let (shape, sample) =
+                self.part(&step, &|item| at(Input::List([&samples[..], &[last(item)]].concat())));
             shapes.push(shape);
             samples.extend(sample);
         }
@@ -139,9 +153,9 @@ impl Trace {
         if let Stop::Asked(Asked::Identifier) = at_key(Input::Hole) {
             return unknown("it has a flattened field");
         }
-        let (key, sample) = self.part(&at_key);
+        let (key, sample) = self.part("[key]", &at_key);
         let value = match sample {
-            Some(key) => self.part(&|value| at(Input::Map(vec![key.clone(), last(value)]))).0,
+            Some(key) => self.part("[]", &|value| at(Input::Map(vec![key.clone(), last(value)]))).0,
             None => Shape::Unknown("its key takes no made-up value".into()),
         };
         (Shape::Map(key.into(), value.into()), vec![Input::Map(vec![])])
@@ -150,7 +164,8 @@ impl Trace {
     fn fields(&mut self, at: Place<'_>, names: Names) -> Traced {
         let (mut fields, mut samples) = (BTreeMap::<String, Field>::new(), Vec::new());
         for &name in names {
-            let (shape, sample) = self.part(&|value| at(Input::Map(vec![text(name), last(value)])));
+            let (shape, sample) =
+                self.part(&format!(".{name}"), &|value| at(Input::Map(vec![text(name), last(value)])));
             // serde lists aliases among the fields, and reports a duplicate under the main name.
             match sample.clone().map(|sample| at(Input::Map(vec![text(name), sample, text(name)]))) {
                 Some(Stop::Twice(main)) if main != name && names.contains(&main) => {
@@ -184,7 +199,7 @@ impl Trace {
         let (mut variants, mut samples) = (BTreeMap::new(), Vec::new());
         for &name in names {
             let variant = |content| Input::Variant([text(name), content].into());
-            let (shape, sample) = self.part(&|content| at(variant(content)));
+            let (shape, sample) = self.part(&format!("::{name}"), &|content| at(variant(content)));
             variants.insert(name.into(), shape);
             samples.extend(sample.map(variant));
         }
@@ -306,6 +321,16 @@ mod tests {
         assert_eq!(fields["level"], json!({"shape": "u8", "absent": "unknown"}));
         assert!(shape::<Inside>()["enum"]["variants"]["Sword"]["unknown"].is_string());
         assert_eq!(shape::<Beside>()["enum"]["tag"], "t");
+    }
+
+    #[test]
+    fn sets_show_by_their_paths() {
+        #[derive(Deserialize)]
+        enum Bag {
+            Open { items: Vec<BTreeSet<u8>>, pair: (Vec<u8>, Option<std::collections::HashSet<u8>>) },
+        }
+        let (_, sets) = Tracer::of::<BTreeMap<u8, Bag>>().shape_and_sets();
+        assert_eq!(Vec::from_iter(sets), ["[]::Open.items[]", "[]::Open.pair.1"]);
     }
 
     #[test]

@@ -54,6 +54,9 @@ pub trait Hosted: Service {
     /// The types of a Rust-first interface's methods, in the order of [`Service::METHODS`].
     #[doc(hidden)]
     const SIGNATURES: &'static [millet_codec::manifest::signature::Signature] = &[];
+    /// Each method with `#[once(argument)]`, and that argument as a manifest names it.
+    #[doc(hidden)]
+    const ONCE_BY: &'static [(&'static str, &'static str)] = &[];
 
     /// Builds a message from wire form. On failure the reply handle comes back beside the error, so
     /// that the caller gets an answer.

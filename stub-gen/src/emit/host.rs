@@ -104,7 +104,7 @@ fn slot(i: &Whole<'_>, m: &Method) -> TokenStream {
 fn hosted(i: &Whole<'_>) -> TokenStream {
     let (root, marker, msg, reference) = (&i.root, &i.marker, &i.details.message, &i.details.reference);
     let (name, fingerprint) = (&i.name, commits::fingerprint(i));
-    let signatures = super::signatures::emit(i);
+    let (signatures, once_by) = (super::signatures::emit(i), super::signatures::once_by(i));
     let decode = i.methods.iter().map(|m| {
         let (id, ty, variant, slot) = (method_id(&m.name), method_type(i, m), &m.marker, slot(i, m));
         quote! {
@@ -132,6 +132,7 @@ fn hosted(i: &Whole<'_>) -> TokenStream {
             type Msg = #msg;
             type Ref = #reference;
             #signatures
+            #once_by
             fn decode(method: #root::rt::MethodId, args: #root::rt::Bytes, reply: #root::rt::WireReply)
                 -> ::core::result::Result<#msg, (#root::rt::ErrorKind, #root::rt::WireReply)>
             {

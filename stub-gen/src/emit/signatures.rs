@@ -4,7 +4,10 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::{Whole, method_type};
-use crate::ir::{Args, Encoding, Method};
+use crate::{
+    ir::{Args, Encoding, Method},
+    marks::Once,
+};
 
 /// `Hosted::SIGNATURES`. Millet's own types are in no manifest, so nothing is compiled for them.
 pub(super) fn emit(i: &Whole<'_>) -> Option<TokenStream> {
@@ -18,6 +21,24 @@ pub(super) fn emit(i: &Whole<'_>) -> Option<TokenStream> {
             };
         }
     })
+}
+
+/// `Hosted::ONCE_BY`, if an argument names the requests of a method.
+pub(super) fn once_by(i: &Whole<'_>) -> Option<TokenStream> {
+    let named = i.methods.iter().filter_map(|m| {
+        let by = match (i.details.marks_of(m)?.once.as_ref()?, &m.args) {
+            (Once::Field(number, _), _) => format!("field {number}"),
+            (Once::Argument(id), Args::Fields(fields)) => {
+                i.details.names_of(m).swap_remove(fields.iter().position(|(name, _)| name == id)?).wire
+            }
+            (Once::Argument(_), Args::Message(_)) | (Once::Request, _) => return None,
+        };
+        let name = &m.name;
+        Some(quote!((#name, #by)))
+    });
+    let named = Vec::from_iter(named);
+    (!named.is_empty())
+        .then(|| quote!(const ONCE_BY: &'static [(&'static str, &'static str)] = &[#(#named),*];))
 }
 
 fn signature(i: &Whole<'_>, m: &Method) -> TokenStream {

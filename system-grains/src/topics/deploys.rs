@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millet_codec::manifest::{Report, Topic};
+use millet_codec::manifest::{Report, Retention, Topic};
 use millet_core::{GrainId, GrainType, Key, PlatformError, Service as _, store::StateStore};
 use serde::Deserialize;
 
@@ -29,7 +29,9 @@ impl Registry {
                 ("outside_publishers", it.has_outside_publishers),
             ];
             let open_to = marks.iter().filter(|(_, has)| *has).map(|(mark, _)| mark.to_string()).collect();
-            (it.name.into(), Topic { partitions: it.terms.partitions, open_to, message: it.tracer.shape() })
+            let Terms { partitions, keep_ms, keep_bytes } = it.terms;
+            let retention = Some(Retention { ms: keep_ms, bytes: keep_bytes });
+            (it.name.into(), Topic { partitions, open_to, message: it.tracer.shape(), retention })
         };
         self.declarations().map(topic).collect()
     }

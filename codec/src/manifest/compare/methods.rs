@@ -41,6 +41,10 @@ impl Report {
                 self.stripped_fields(subject, was, is, build);
             }
             self.answers(subject, was, is);
+            if old.terms.and(new.terms).is_some() {
+                self.request_names(subject, was, is);
+                self.transaction(subject, was.transaction, is.transaction);
+            }
             self.closed(subject, &was.open_to, &is.open_to);
         }
     }
@@ -147,6 +151,42 @@ impl Report {
         }
     }
 
+    /// A stored answer is found by what names its request.
+    fn request_names(&mut self, subject: &str, was: &Method, is: &Method) {
+        let subject = &format!("{subject} once");
+        let is_same = match (&was.once_by, &is.once_by) {
+            (Some(old), Some(new)) => match (parameter(was, old), parameter(is, old), parameter(is, new)) {
+                (Some(old), Some(heir), Some(new)) => {
+                    std::ptr::eq(heir, new) && gives_same_ids(&old.shape, &new.shape)
+                }
+                _ => old == new,
+            },
+            (old, new) => old == new,
+        };
+        if was.once && is.once && !is_same {
+            let [old, new] = [was, is].map(|method| match &method.once_by {
+                Some(name) => format!("`{name}`"),
+                None => "the caller's id".into(),
+            });
+            let new = if old == new { "a value of another type" } else { new.as_str() };
+            let effect = format!(
+                "its requests were named by {old}, and now by {new}: the retry of one that the other build has answered \
+                 runs again"
+            );
+            self.add(
+                (Breaking, Forward),
+                subject,
+                &effect,
+                "keep the attribute and its parameter, or add a second method",
+            );
+        } else if is.once && !was.once {
+            let effect = "callers now retry it, and the old build runs each retry again";
+            let fix =
+                "add a second method; or accept it, and deploy callers that retry only after the rollout";
+            self.add((Breaking, Back), subject, effect, fix);
+        }
+    }
+
     fn answers(&mut self, subject: &str, was: &Method, is: &Method) {
         if was.once && !is.once {
             let effect = "the retry of a request that the old build has answered runs again";
@@ -166,6 +206,14 @@ impl Report {
             }
         }
     }
+}
+
+/// As the name of a request, an integer is its digits and a text its bytes.
+fn gives_same_ids(old: &Shape, new: &Shape) -> bool {
+    let is_plain = |shape: &Shape| {
+        shape.integer().is_some() || matches!(shape, Shape::Text | Shape::Bytes | Shape::Char)
+    };
+    old == new || (is_plain(old) && is_plain(new))
 }
 
 fn is_open(method: &Method) -> bool {

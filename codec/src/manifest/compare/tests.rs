@@ -19,9 +19,13 @@ fn golden() -> Manifest {
 }
 
 fn edited(from: &str, to: &str) -> Manifest {
+    edit_of(GOLDEN, from, to)
+}
+
+fn edit_of(json: &str, from: &str, to: &str) -> Manifest {
     let [from, to] = [from, to].map(|text| text.replace('\'', "\""));
-    assert!(GOLDEN.contains(&from), "{from}");
-    Manifest::from_json(&GOLDEN.replacen(&from, &to, 1)).unwrap()
+    assert!(json.contains(&from), "{from}");
+    Manifest::from_json(&json.replacen(&from, &to, 1)).unwrap()
 }
 
 /// What is replaced, by what, and the findings.
@@ -68,17 +72,87 @@ const EDITS: &str = "
 'news' | 'feed' | breaking (forward): topic news
 'message':'text' | 'message':'u8' | breaking (forward): topic news; breaking (clients): topic news";
 
+/// The same format with what 0.1.3 has added.
+const WITH_TERMS: &str = r#"{"millet_manifest":1,"build":"1.0","types":{"H":{"routing":{"key":"int"},"versions":[1,1],
+"terms":{"answers_ms":86400000,"history":{"ms":60000,"bytes":8192}},"states":{
+"log":{"store":"default","versions":[1,1],"value":{"list":"u8"},"mode":{"behind_ms":500},"never_restored":true},
+"pin":{"store":"default","versions":[1,1],"value":{"list":"text"},"sets":[""],"secret":true}},"methods":{
+"buy":{"once":true,"once_by":"receipt","arguments":{"order":{"shape":"text"},"receipt":{"shape":"u32"}},"result":"unit"},
+"pay":{"transaction":"begin_or_join","arguments":{},"result":"unit"},"see":{"arguments":{},"result":"unit"}}}},
+"topics":{"news":{"partitions":1,"message":"text","retention":{"ms":7000,"bytes":100}}}}"#;
+
+const EDITS_OF_TERMS: &str = "
+'once_by':'receipt' | 'once_by':'order' | breaking (forward): H method buy once
+'once_by':'receipt', | | breaking (forward): H method buy once
+'receipt':{'shape':'u32' | 'receipt':{'shape':'u64' |
+'receipt':{'shape':'u32' | 'receipt':{'shape':{'option':'u32'} | breaking (forward): H method buy once; note (back): H method buy(receipt)
+'once_by':'receipt','arguments':{'order':{'shape':'text'},'receipt' | 'once_by':'_receipt','arguments':{'order':{'shape':'text'},'_receipt' |
+'see':{ | 'see':{'once':true, | breaking (back): H method see once
+'transaction':'begin_or_join', | | breaking (forward): H method pay transaction
+'begin_or_join' | 'join' | breaking (forward): H method pay transaction
+'see':{ | 'see':{'transaction':'begin_or_join', | note (back): H method see transaction
+86400000 | 3600000 | breaking (forward): H requests_kept
+86400000 | 86400001 | note (back): H requests_kept
+60000 | 59999 | breaking (forward): H history retention
+8192 | 4096 | breaking (forward): H history bytes
+,'history':{'ms':60000,'bytes':8192} | | breaking (forward): H history
+,'never_restored':true | | breaking (forward): H state log never_restored
+'secret':true | 'secret':true,'never_restored':true | note (back): H state pin never_restored
+,'secret':true | | breaking (forward): H state pin secret
+'never_restored':true | 'never_restored':true,'secret':true | breaking (forward): H state log secret
+500 | 501 | breaking (forward): H state log mode
+{'behind_ms':500} | 'manual' | breaking (forward): H state log mode
+'mode':{'behind_ms':500}, | |
+'sets':[''], | | breaking (back): H state pin
+{'list':'u8'} | {'list':'u8'},'sets':[''] | unjudged (forward): H state log
+7000 | 6000 | breaking (forward): topic news retention
+'bytes':100 | 'bytes':99 | breaking (forward): topic news bytes";
+
 #[test]
 fn d1_each_change_is_named_for_the_way_on_which_it_breaks() {
-    for edit in EDITS.lines().skip(1) {
+    assert_findings(GOLDEN, EDITS);
+}
+
+#[test]
+fn a_build_that_promises_less_about_stored_data_breaks() {
+    assert_eq!(json!(Manifest::from_json(WITH_TERMS).unwrap()), WITH_TERMS.parse::<Value>().unwrap());
+    assert_findings(WITH_TERMS, EDITS_OF_TERMS);
+}
+
+#[test]
+fn the_options_that_an_older_manifest_lacks_are_not_judged() {
+    fn strip(json: &mut Value) {
+        let added =
+            ["terms", "sets", "mode", "secret", "never_restored", "once_by", "transaction", "retention"];
+        if let Value::Object(members) = json {
+            members.retain(|name, _| !added.contains(&name.as_str()));
+            members.values_mut().for_each(strip);
+        }
+    }
+    let mut older = WITH_TERMS.parse().unwrap();
+    strip(&mut older);
+    let [older, newer] =
+        [older.to_string().as_str(), WITH_TERMS].map(|json| Manifest::from_json(json).unwrap());
+    let report = compare(&older, &newer).unwrap();
+    assert_eq!(Vec::from_iter(report.findings().map(|found| &*found.subject)), ["options"]);
+    assert!(report.is_safe());
+    assert_eq!(compare(&newer, &older).unwrap().findings().count(), 0);
+}
+
+fn assert_findings(json: &str, edits: &str) {
+    for edit in edits.lines().skip(1) {
         let [from, to, expected] = Vec::from_iter(edit.split('|').map(str::trim))[..] else {
             panic!("{edit}")
         };
-        let report = compare(&golden(), &edited(from, to)).unwrap();
+        let report = compare(&Manifest::from_json(json).unwrap(), &edit_of(json, from, to)).unwrap();
         let heads = report.findings().map(|finding| finding.to_string().lines().next().unwrap().to_owned());
         assert_eq!(Vec::from_iter(heads).join("; "), expected, "{edit}");
         assert_eq!(report.is_safe(), !expected.contains("breaking") && !expected.contains("refused"));
     }
+}
+
+#[test]
+fn a_version_that_is_no_longer_read_is_named() {
     let report = compare(&edited("[1,1],'row", "[1,2],'row"), &edited("[1,1],'row", "[2,2],'row")).unwrap();
     assert_eq!(report.failures().next().unwrap().subject, "H table bag version 1 dropped");
 }

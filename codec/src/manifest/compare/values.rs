@@ -5,7 +5,8 @@ use crate::manifest::{
     Severity::{self, Breaking, Note, Unjudged},
     Shape,
     Stage::{self, Back, Clients, Forward},
-    misfit::{Match, Misfit, misfits},
+    State,
+    misfit::{Match, Misfit, common_lists, misfits},
 };
 
 /// What kind of value it is.
@@ -37,6 +38,26 @@ impl Report {
                 let fix = "if rows move or are replaced, first give them an `id`, or fill the field only after the rollout";
                 self.add((Note, Back), &path, effect, fix);
             }
+        }
+    }
+
+    /// Names the lists that are a set in only one build. That build drops repeated items.
+    pub(super) fn sets(&mut self, subject: &str, old: &State, new: &State) {
+        for path in common_lists(&old.value, &new.value) {
+            let (kind, effect, fix) = match (old.sets.contains(&path), new.sets.contains(&path)) {
+                (false, true) => (
+                    (Unjudged, Forward),
+                    "this build reads the list as a set, and drops repeated items",
+                    "run the check against the cluster: its dry run finds them",
+                ),
+                (true, false) => (
+                    (Breaking, Back),
+                    "the old build reads the list as a set, and drops repeated items",
+                    "accept it, and repeat items only when you will not roll back",
+                ),
+                (true, true) | (false, false) => continue,
+            };
+            self.add(kind, &format!("{subject}{path}"), effect, fix);
         }
     }
 

@@ -1,14 +1,14 @@
 //! A program's registrations, and the manifest that is made of them.
 
-use std::{collections::BTreeSet, sync::OnceLock};
+use std::{collections::BTreeSet, sync::OnceLock, time::Duration};
 
 use millet_codec::manifest::{
-    Absent, Field, Grain, Manifest, ManifestError, Method, Report, Routing, Severity, Shape, Stage, Tracer,
-    compare,
+    self, Absent, Field, Grain, Manifest, ManifestError, Method, Report, Retention, Routing, Severity, Shape,
+    Stage, Tracer, Transaction, compare,
 };
-use millet_core::{ClientMark, Key, KeyKind, MethodInfo, model::Ownership};
+use millet_core::{ClientMark, Key, KeyKind, MethodInfo, marks::TransactionMark, model::Ownership};
 use millet_runtime::{
-    RuntimeBuilder,
+    GrainOptions, RuntimeBuilder,
     declared::{Declared, Program},
 };
 use millet_system_grains::topics::Registry;
@@ -120,6 +120,7 @@ impl Build {
             states: states.unwrap_or_default(),
             protobuf: ty.service.descriptors.is_some(),
             methods,
+            terms: Some(retentions(&ty.options)),
         }
     }
 
@@ -149,15 +150,28 @@ impl Build {
                 ClientMark::Joined | ClientMark::Left => None,
             }),
         ];
+        let marks =
+            ty.marks.iter().find(|(method, _)| *method == id).map(|(_, marks)| *marks).unwrap_or_default();
         Method {
             open_to: open_to.into_iter().flatten().map(String::from).collect(),
-            once: ty.marks.iter().any(|(method, marks)| *method == id && marks.once.is_some()),
+            once: marks.once.is_some(),
+            once_by: of_method(ty.once_by, name).map(String::from),
+            transaction: marks.transaction.map(|mark| match mark {
+                TransactionMark::BeginOrJoin => Transaction::BeginOrJoin,
+                TransactionMark::Join => Transaction::Join,
+            }),
             stream: ty.streams.contains(&name),
             arguments: arguments.collect(),
             result: shape(signature.and_then(|it| it.result)),
             error: signature.and_then(|it| it.error).map(Tracer::shape),
         }
     }
+}
+
+fn retentions(options: &GrainOptions) -> manifest::Terms {
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let history = options.history.map(|time| Retention { ms: ms(time), bytes: options.history_bytes });
+    manifest::Terms { answers_ms: ms(options.requests_kept), history }
 }
 
 /// A key that no real grain is likely to have.
