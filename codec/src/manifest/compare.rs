@@ -227,7 +227,7 @@ impl Report {
         }
         self.closed(subject, &was.open_to, &is.open_to);
         if was.open_to.contains("outside_readers") {
-            self.values((Flow::Answer, Clients), subject, &is.message, &was.message);
+            self.values((Flow::Published, Clients), subject, &is.message, &was.message);
         }
     }
 

@@ -200,7 +200,7 @@ impl Report {
         let errors = was.error.as_ref().zip(is.error.as_ref()).map(|shapes| ("error", shapes));
         for (part, (old, new)) in [("result", (&was.result, &is.result))].into_iter().chain(errors) {
             let subject = &format!("{subject} {part}");
-            self.both_ways(if was.once { Flow::Fixed } else { Flow::Answer }, subject, old, new);
+            self.both_ways(if was.once { Flow::StoredAnswer } else { Flow::Answer }, subject, old, new);
             if is_open(was) {
                 self.values((Flow::Answer, Clients), subject, new, old);
             }

@@ -64,6 +64,12 @@ const EDITS: &str = "
 'n':{'shape':'u32','absent':'default'} | | breaking (clients): H method buy(n); note (back): H method buy(n)
 'n': | 'm':{'shape':'u8','absent':'default'},'n': | breaking (clients): H method buy(m); note (back): H method buy(m)
 'n': | 'm':{'shape':{'option':'u8'},'absent':'default'},'n': | note (back): H method buy(m)
+'n':{'shape':'u32' | 'n':{'shape':'u64' |
+'n':{'shape':'u32' | 'n':{'shape':'u128' | breaking (back): H method buy(n)
+'n':{'shape':'u32' | 'n':{'shape':{'option':'i128'} | breaking (back): H method buy(n)
+'left':{'shape':'u32' | 'left':{'shape':'u64' | note (clients): H method buy result.left
+'left':{'shape':'u32' | 'left':{'shape':'u128' | breaking (back): H method buy result.left; breaking (clients): H method buy result.left
+'id':{'shape':'u32'} | 'id':{'shape':'u128'} |
 'left':{'shape':'u32','absent':'default'} | | breaking (clients): H method buy result.left
 'error':'text' | 'error':'u8' | breaking (forward): H method buy error; breaking (clients): H method buy error
 'protobuf':true, | | breaking (forward): P encoding

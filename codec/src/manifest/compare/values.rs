@@ -14,10 +14,34 @@ use crate::manifest::{
 pub(super) enum Flow {
     /// A state or a row, which can have versions.
     Stored,
-    /// Stored without versions: a row's key, a topic's message, the answer of a `#[once]` method.
+    /// Stored without versions: a row's key, or a topic's message.
     Fixed,
+    /// The answer of a `#[once]` method, which is stored as it travels.
+    StoredAnswer,
     Request,
     Answer,
+    /// A topic's message, for an outside reader.
+    Published,
+}
+
+impl Flow {
+    fn is_stored(self) -> bool {
+        matches!(self, Self::Stored | Self::Fixed | Self::StoredAnswer)
+    }
+
+    /// Whether the misfit is that of a 128-bit integer in MessagePack. That has 16 bytes whatever its value, and no
+    /// sign of its own, so no other type reads it correctly.
+    fn is_too_wide(self, misfit: Misfit<'_>) -> bool {
+        let is_wide = |shape: &Shape| matches!(shape, Shape::U128 | Shape::I128);
+        matches!(self, Self::StoredAnswer | Self::Request | Self::Answer)
+            && match misfit {
+                Misfit::Narrower { written, .. } => is_wide(written),
+                Misfit::Retyped { written: Shape::Option(written), read } => {
+                    is_wide(written) && read.integer().is_some() && **written != *read
+                }
+                _ => false,
+            }
+    }
 }
 
 impl Report {
@@ -85,10 +109,11 @@ impl Report {
 
 fn severity(misfit: Misfit<'_>, flow: Flow, stage: Stage) -> Option<Severity> {
     // A call between nodes that cannot be read fails with its reason, or is parked. Nothing is lost.
-    let if_refused =
-        if stage == Clients || matches!(flow, Flow::Stored | Flow::Fixed) { Breaking } else { Note };
-    let client_reads = (flow, stage) == (Flow::Answer, Clients);
+    let if_refused = if stage == Clients || flow.is_stored() { Breaking } else { Note };
+    let client_reads = stage == Clients && matches!(flow, Flow::Answer | Flow::Published);
     match misfit {
+        // It looks like a widening, and yet every such call between the builds fails.
+        _ if flow.is_too_wide(misfit) => Some(Breaking),
         Misfit::Unknown(_) => Some(Unjudged),
         Misfit::Skipped { .. } => None,
         Misfit::Defaulted => client_reads.then_some(Breaking),
@@ -110,17 +135,19 @@ fn severity(misfit: Misfit<'_>, flow: Flow, stage: Stage) -> Option<Severity> {
 /// What would happen, and what mends it.
 fn words(misfit: Misfit<'_>, flow: Flow, stage: Stage) -> (String, String) {
     let (reader, is_new) = match (stage, flow) {
-        (Clients, Flow::Answer) => ("a deployed client", false),
+        (Clients, Flow::Answer | Flow::Published) => ("a deployed client", false),
         (Back, _) => ("the old build", false),
         _ => ("this build", true),
     };
     let (fails, instead) = match (flow, stage) {
         (Flow::Stored, _) => ("the value does not load", "add a version with `.upgrade(…)`"),
-        (Flow::Fixed, _) => ("what is stored cannot be read", "use a new name for the new form"),
+        (Flow::Fixed | Flow::StoredAnswer, _) => {
+            ("what is stored cannot be read", "use a new name for the new form")
+        }
         (Flow::Request, Forward | Back) => {
             ("the call fails, and a stored one is parked", "add a second method")
         }
-        (Flow::Request | Flow::Answer, _) => ("the call fails", "add a second method"),
+        (Flow::Request | Flow::Answer | Flow::Published, _) => ("the call fails", "add a second method"),
     };
     let first = if stage == Clients { "first update the clients to a build" } else { "first deploy a build" };
     let by_reader = |new: &str, old: &str| if is_new { new.to_owned() } else { format!("{first} {old}") };
@@ -134,6 +161,16 @@ fn words(misfit: Misfit<'_>, flow: Flow, stage: Stage) -> (String, String) {
             format!("{reader} expects {read} and gets {written}: {fails}"),
             format!("keep the type, or {instead}"),
         ),
+        Misfit::Narrower { written, read }
+            if flow.is_too_wide(misfit) && !matches!(read, Shape::U128 | Shape::I128) =>
+        {
+            (
+                format!(
+                    "{reader} expects {read} and gets {written}, which travels as 16 bytes even if it is small: {fails}"
+                ),
+                format!("keep the type, or {instead}"),
+            )
+        }
         Misfit::Narrower { written, read } => (
             format!("{reader} expects {read} and gets {written}, which may not fit"),
             by_reader(&format!("keep {written}"), &format!("that reads {written}")),
