@@ -10,6 +10,7 @@ mod hermitage;
 mod history;
 mod hooks;
 mod hot;
+mod kept;
 mod kinds;
 mod lost_holds;
 mod market;

@@ -2,6 +2,8 @@
 //! what they can do with it.
 
 use std::{
+    future::poll_fn,
+    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicU8, AtomicU32, Ordering},
@@ -17,7 +19,10 @@ use super::{Activation, Lease};
 use crate::{
     calling::{
         header::{Header, Trail},
-        origin::{Ids, Origin},
+        origin::{
+            Ids, Origin,
+            kept::{Code, Entered, Escape},
+        },
     },
     hooks::run::HookedTurn,
 };
@@ -47,6 +52,8 @@ pub(crate) enum Note {
     Failed = 4,
     /// Its method is `#[once(argument)]`.
     NamedByArgument = 8,
+    /// It has made its origin.
+    HasOrigin = 16,
 }
 
 impl AnyCtx {
@@ -156,7 +163,46 @@ impl AnyCtx {
         self.origin.lock().get_or_insert_with(|| self.new_origin()).clone()
     }
 
+    /// Lets kept references find this turn, for one poll of it.
+    #[inline(always)]
+    pub(crate) fn enter(&self) -> Option<Entered> {
+        self.act.has_kept_references().then(|| self.enter_origin())
+    }
+
+    #[cold]
+    fn enter_origin(&self) -> Entered {
+        Code::Turn(self.origin()).enter()
+    }
+
+    /// Other turns may run from now on, and use the references that this one has left behind.
+    #[inline(always)]
+    pub(crate) fn release_references(&self, has_ended: bool) {
+        if self.has(Note::HasOrigin) {
+            self.note_escape(has_ended);
+        }
+    }
+
+    #[inline(never)]
+    fn note_escape(&self, has_ended: bool) {
+        self.origin.lock().iter().for_each(|origin| origin.note_escape(has_ended));
+    }
+
+    /// Polls the code of this turn with [`enter`](Self::enter) and [`release_references`](Self::release_references).
+    #[inline(always)]
+    pub(crate) fn as_turn<F: Future + Unpin>(&self, mut code: F) -> impl Future<Output = F::Output> {
+        poll_fn(move |cx| {
+            let entered = self.enter();
+            let polled = Pin::new(&mut code).poll(cx);
+            drop(entered);
+            if polled.is_ready() || self.shared {
+                self.release_references(polled.is_ready());
+            }
+            polled
+        })
+    }
+
     fn new_origin(&self) -> Arc<Origin> {
+        self.note(Note::HasOrigin);
         let grain = self.act.id();
         let frame = Frame { grain: grain.clone(), shared: self.shared };
         let chain = match self.header.trail.chain() {
@@ -180,6 +226,7 @@ impl AnyCtx {
                 None if self.act.host.deps.owners.has_old_nodes() => Ids::ByPosition,
                 None => Ids::ByCallee(Default::default()),
             },
+            escape: Escape::default(),
         })
     }
 }

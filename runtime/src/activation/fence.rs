@@ -4,7 +4,10 @@
 use std::{
     future::poll_fn,
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     task::{Poll, Waker},
 };
 
@@ -142,6 +145,12 @@ impl Activation {
         self.inner.lock().cold.as_ref().and_then(|cold| cold.detached_call) >= Some(time)
     }
 
+    /// Whether a reference of one of its turns may be used in another.
+    #[inline(always)]
+    pub(crate) fn has_kept_references(&self) -> bool {
+        self.escaped_origins.load(Ordering::Relaxed) != 0
+    }
+
     pub(crate) fn session(&self) -> Option<SessionId> {
         self.lease.get().map(|lease| lease.session.id())
     }
@@ -195,6 +204,9 @@ impl Fence for Activation {
         if inner.phase == Phase::Running {
             inner.cold().detached_call = Some(now);
         }
+    }
+    fn escaped_origins(&self) -> &AtomicU32 {
+        &self.escaped_origins
     }
 }
 

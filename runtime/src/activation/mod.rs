@@ -125,6 +125,8 @@ pub(crate) struct Activation {
     /// Not std's `OnceLock`, which takes 90 instructions to be made with a value.
     pub(crate) lease: OnceCell<Lease>,
     pub(crate) flags: Flags,
+    /// See [`Fence::escaped_origins`](crate::calling::origin::Fence::escaped_origins). It fills the padding before `turn`.
+    escaped_origins: AtomicU32,
     /// The turn that started last: its method id in the high half, its start in the low half (milliseconds since the
     /// runtime's start). Tells timed-out callers what blocked them.
     pub(crate) turn: AtomicU64,
@@ -155,6 +157,7 @@ impl Activation {
             turn: AtomicU64::new(0),
             last_used: AtomicU32::new(0),
             flags: Flags::default(),
+            escaped_origins: AtomicU32::new(0),
             taken: AtomicU16::new(0),
             inner: Mutex::new(Inner {
                 grain: None,

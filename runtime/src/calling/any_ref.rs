@@ -21,7 +21,7 @@ use super::{
     binding::Binding,
     header::{Trail, merged},
     message::{Message, check_chain},
-    origin::{Ids, Origin},
+    origin::Origin,
 };
 
 /// What a [`GrainRef`](crate::GrainRef) wraps. Its methods are documented there.
@@ -80,26 +80,13 @@ impl AnyRef {
     }
 
     pub(super) fn detached(mut self) -> Self {
-        self.origin = self.origin.map(|o| {
-            Arc::new(Origin {
-                grain: o.grain.clone(),
-                deadline: BootTime::NEVER,
-                request: self.binding.deps.fresh_request(),
-                trail: Trail::new(Chain(None), o.trail.context().cloned()),
-                session: o.session,
-                epoch: o.epoch,
-                fence: o.fence.clone(),
-                calls: 0.into(),
-                refused: 0.into(),
-                ids: Ids::Detached,
-            })
-        });
+        self.origin = self.origin.map(|origin| origin.detached(self.binding.deps.fresh_request()));
         self
     }
 
     /// A reference that has the turn's deadline, and nothing else of it.
     pub(super) fn for_node(&self) -> Self {
-        let until = self.origin.as_ref().map_or(BootTime::NEVER, |origin| origin.deadline);
+        let until = self.origin.as_ref().map_or(BootTime::NEVER, Origin::deadline_now);
         let limit_ns = nanos(until.since(self.binding.deps.clock.boottime())).min(self.limit_ns);
         Self { origin: None, limit_ns, is_apart: true, ..self.clone() }
     }
@@ -139,20 +126,28 @@ impl AnyRef {
         now: BootTime,
         one_way: bool,
     ) -> Result<(RequestId, BootTime, Trail), PlatformError> {
+        let current;
+        let origin = match &self.origin {
+            Some(origin) if origin.has_escaped() => {
+                current = self.origin_of_kept(origin);
+                Some(&current)
+            }
+            own => own.as_ref(),
+        };
         let refused = |kind| {
             // It has had its position.
-            self.origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
+            origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
             to.refused(kind)
         };
-        let mut trail = match (&self.origin, self.context.is_empty()) {
+        let mut trail = match (origin, self.context.is_empty()) {
             (None, true) => Trail::default(),
             (Some(origin), true) if !one_way => origin.trail.clone(),
-            _ => self.new_trail(one_way).map_err(refused)?,
+            _ => self.new_trail(origin, one_way).map_err(refused)?,
         };
-        if let Some(origin) = self.origin.as_ref().filter(|_| !one_way) {
+        if let Some(origin) = origin.filter(|_| !one_way) {
             check_chain(origin.trail.chain(), to.ty, to.key, method.shared).map_err(refused)?;
         }
-        let request = match &self.origin {
+        let request = match origin {
             Some(origin) => origin.next_request((to.ty, to.key, method.id), method.shared, &mut trail, now),
             None => {
                 let service = self.binding.service;
@@ -164,7 +159,7 @@ impl AnyRef {
             }
         };
         // Nobody waits for a tell, so it has a deadline of its own.
-        let inherited = self.origin.as_ref().filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
+        let inherited = origin.filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
         let deadline = BootTime(now.0.saturating_add(self.limit_ns)).min(inherited);
         // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
         if deadline <= now && !one_way {
@@ -173,9 +168,14 @@ impl AnyRef {
         Ok((request, deadline, trail))
     }
 
+    #[cold]
+    fn origin_of_kept(&self, origin: &Arc<Origin>) -> Arc<Origin> {
+        origin.for_call(|| self.binding.deps.fresh_request())
+    }
+
     /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.
-    fn new_trail(&self, one_way: bool) -> Result<Trail, ErrorKind> {
-        let inherited = self.origin.as_ref().map(|origin| &origin.trail);
+    fn new_trail(&self, origin: Option<&Arc<Origin>>, one_way: bool) -> Result<Trail, ErrorKind> {
+        let inherited = origin.map(|origin| &origin.trail);
         let chain = inherited.filter(|_| !one_way).map_or(Chain(None), |trail| trail.chain().clone());
         Ok(Trail::new(chain, merged(inherited.and_then(Trail::context), &self.context)?))
     }

@@ -119,7 +119,7 @@ impl AnyMany {
     fn list(&self) -> BoxFuture<'_, Result<Listed, PlatformError>> {
         Box::pin(async move {
             let own = self.binding.deps.clock.boottime().after(self.limit);
-            let until = self.origin.as_ref().map_or(own, |origin| own.min(origin.deadline));
+            let until = self.origin.as_ref().map_or(own, |origin| own.min(origin.deadline_now()));
             let (keys, unasked) = match &self.to.0 {
                 Targets::Keys(keys) => (keys.clone(), Vec::new()),
                 Targets::ActiveOn(selector) => self.active_on(selector, until).await?,

@@ -1,4 +1,8 @@
 //! The turn that a call comes from: what nested calls inherit, and the fence their outputs pass.
+//!
+//! `kept` finds that turn for a reference that has outlived its own.
+
+pub(crate) mod kept;
 
 use std::sync::{
     Arc, Weak,
@@ -17,6 +21,7 @@ use millet_core::{
     BootTime, BoxFuture, Epoch, ErrorKind, GrainId, PlatformError, Ran, RequestId, Sender, SessionId,
 };
 
+use self::kept::{Escape, UsedBy};
 use super::header::Trail;
 use crate::checks::LeaseStatus;
 
@@ -37,6 +42,8 @@ pub(crate) trait Fence: Send + Sync {
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
     /// Notes a call that belongs to no turn. The turn that runs now may have made it.
     fn note_detached_call(&self, now: BootTime);
+    /// How many origins of its turns have escaped, and are still held.
+    fn escaped_origins(&self) -> &AtomicU32;
 }
 
 /// What an output has to pass beside the lease.
@@ -69,6 +76,7 @@ pub(crate) struct Origin {
     /// Of those, the ones that are known not to have run.
     pub(crate) refused: AtomicU32,
     pub(crate) ids: Ids,
+    pub(crate) escape: Escape,
 }
 
 /// Where the ids of a turn's calls come from (R14, T14).
@@ -79,15 +87,15 @@ pub(crate) enum Ids {
     ByPosition,
     /// The turn may run again.
     OfTry(Arc<Try>),
-    /// The reference belongs to no turn. A turn of its grain that may run again gives the ids while it runs.
-    Detached,
+    /// The reference was detached from this turn. A turn of its grain that may run again gives the ids while it runs.
+    Detached(Arc<Origin>),
 }
 
 impl Origin {
     /// The id of this turn's next call: the same if the same request runs the same turn again. Tells `trail` if it may.
     #[inline]
     pub(crate) fn next_request(
-        &self,
+        self: &Arc<Self>,
         callee: Callee<'_>,
         only_reads: bool,
         trail: &mut Trail,
@@ -96,7 +104,7 @@ impl Origin {
         let position = self.calls.fetch_add(1, Ordering::Relaxed);
         match &self.ids {
             Ids::ByCallee(counts) => counts.next(ids::of_callee(self.request, &self.grain, callee)),
-            Ids::ByPosition | Ids::OfTry(_) | Ids::Detached => {
+            Ids::ByPosition | Ids::OfTry(_) | Ids::Detached(_) => {
                 self.other_request(callee, only_reads, position, trail, now)
             }
         }
@@ -104,14 +112,14 @@ impl Origin {
 
     #[inline(never)]
     fn other_request(
-        &self,
+        self: &Arc<Self>,
         callee: Callee<'_>,
         only_reads: bool,
         position: u32,
         trail: &mut Trail,
         now: BootTime,
     ) -> RequestId {
-        let is_detached = matches!(self.ids, Ids::Detached);
+        let is_detached = matches!(self.ids, Ids::Detached(_));
         if is_detached {
             self.fence.upgrade().inspect(|fence| fence.note_detached_call(now));
         }
@@ -124,26 +132,34 @@ impl Origin {
     }
 
     /// The try that a call made now belongs to.
-    pub(crate) fn running(&self) -> Option<Arc<Try>> {
-        match &self.ids {
-            Ids::OfTry(running) => Some(running.clone()),
-            Ids::Detached => Try::running().filter(|running| *running.grain() == self.grain).or_else(|| {
-                match self.gate()? {
-                    Gate::Transaction(scope) => Some(scope.detached_try()),
-                    Gate::Commit(_) => None,
-                }
-            }),
-            Ids::ByCallee(_) | Ids::ByPosition => None,
+    pub(crate) fn running(self: &Arc<Self>) -> Option<Arc<Try>> {
+        match (&self.ids, self.used_by()) {
+            (Ids::Detached(_), _) => {
+                Try::running().filter(|running| *running.grain() == self.grain).or_else(|| {
+                    match self.gate()? {
+                        Gate::Transaction(scope) => Some(scope.detached_try()),
+                        Gate::Commit(_) => None,
+                    }
+                })
+            }
+            (_, UsedBy::OtherTurn(turn)) => turn.running(),
+            (Ids::OfTry(running), UsedBy::OwnTurn) => Some(running.clone()),
+            (Ids::ByCallee(_) | Ids::ByPosition, UsedBy::OwnTurn) | (_, UsedBy::Outside) => None,
         }
     }
 
     /// Notes whose fault it is if the turn fails with this error (T16).
-    pub(crate) fn note_fault(&self, error: &PlatformError) {
+    pub(crate) fn note_fault(self: &Arc<Self>, error: &PlatformError) {
         self.running().inspect(|running| running.note(Fault::of_error(error)));
     }
 
     /// Notes a call that the platform has failed. In a transaction, no such error can be ignored (T5).
-    pub(crate) fn note_failed(&self, error: &PlatformError) {
+    pub(crate) fn note_failed(self: &Arc<Self>, error: &PlatformError) {
+        if let UsedBy::OtherTurn(turn) = self.used_by()
+            && !matches!(self.ids, Ids::Detached(_))
+        {
+            return turn.note_failed(error);
+        }
         self.note_fault(error);
         self.refused.fetch_add(u32::from(error.ran() == Ran::No), Ordering::Relaxed);
         if let Some(Gate::Transaction(scope)) = self.gate() {

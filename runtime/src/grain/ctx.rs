@@ -21,7 +21,7 @@ use millet_directory::NoId;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 
 use crate::{
-    Detached, Grain, GrainOptions, GrainRef, Hosted, Many, Routed, To,
+    Detached, Grain, GrainOptions, GrainRef, HandleDeadline, Hosted, Many, Routed, To,
     activation::{
         any_ctx::{AnyCtx, Note},
         flags::Flag,
@@ -141,7 +141,7 @@ impl<G: Grain> Ctx<G> {
         self.any.has(Note::NamedByArgument)
     }
 
-    /// The grain whose turn waits for this call. `None` for other callers, and for tells, sends and detached references.
+    /// The grain whose turn waits for this call. `None` for other callers, and for tells, sends and spawned work that has detached its reference.
     pub fn calling_grain(&self) -> Option<&GrainId> {
         self.any.calling_grain()
     }
@@ -161,8 +161,11 @@ impl<G: Grain> Ctx<G> {
         self.any.resource()
     }
 
-    /// A reference to another grain, for use in this turn: its calls inherit the turn's deadline and call chain. To keep
-    /// it in a field or in spawned work, call `.detached()`. With an invalid key, its calls fail with `BadKey`.
+    /// A reference to another grain. Its calls inherit the request context, deadline and call chain of the turn that makes
+    /// them, so it may be kept in a field. With an invalid key, its calls fail with `BadKey`.
+    ///
+    /// For spawned work, call `.detached()` in the turn that spawns it. Once this turn has ended, a call from neither a turn
+    /// of this activation nor this turn's spawned work inherits nothing.
     pub fn get<S: Addressable<Interface: Hosted>>(
         &self,
         key: impl IntoKey<S>,
@@ -202,6 +205,13 @@ impl<G: Grain> Ctx<G> {
     /// Ends the activation in good order once no message waits and no spawned work is running.
     pub fn deactivate_when_idle(&self) {
         self.any.act.flags.set(Flag::EndWhenIdle);
+    }
+}
+
+impl HandleDeadline {
+    /// For a handle that this turn makes.
+    pub fn of<G: Grain>(ctx: &Ctx<G>) -> Self {
+        Self::of_origin(ctx.any.origin())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{
     any::Any,
+    future::poll_fn,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -19,7 +20,10 @@ use crate::{
         cold::System,
         flags::Flag,
     },
-    calling::erased::{AnyValue, take, wrong_type},
+    calling::{
+        erased::{AnyValue, take, wrong_type},
+        origin::kept::Code,
+    },
     tasks::note_woken_task,
     unwind::{Panic, caught, caught_now},
 };
@@ -100,9 +104,14 @@ fn nothing() -> BoxFuture<'static, ()> {
 }
 
 impl AnyCtx {
-    fn spawn(&self, work: BoxFuture<'static, Box<AnyValue>>, then: Then) -> bool {
+    fn spawn(&self, mut work: BoxFuture<'static, Box<AnyValue>>, then: Then) -> bool {
         let (handle, registration) = AbortHandle::new_pair();
         let Some(ticket) = self.ticket(handle) else { return false };
+        let turn = Arc::downgrade(&self.origin());
+        let work = poll_fn(move |cx| {
+            let _entered = Code::Work(turn.clone()).enter();
+            work.as_mut().poll(cx)
+        });
         let task = async move {
             if let Ok(done) = Abortable::new(caught(work), registration).await {
                 ticket.done(done, then);
@@ -115,6 +124,11 @@ impl AnyCtx {
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() -> Box<AnyValue> + Send>, then: Then) -> bool {
         let Some(ticket) = self.ticket(AbortHandle::new_pair().0) else { return false };
+        let turn = Arc::downgrade(&self.origin());
+        let work = move || {
+            let _entered = Code::Work(turn).enter();
+            work()
+        };
         let job = Box::new(move || ticket.done(caught_now(work), then));
         self.act.host.deps.spawner.spawn_blocking("grain-blocking-work", job);
         true

@@ -175,7 +175,8 @@ async fn deactivate_and_save(act: &Arc<Activation>, g: &mut dyn AnyGrain, reason
         AnyCtx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
     let hook = caught(async { tokio::time::timeout(DEACTIVATE_LIMIT, g.deactivate(&ctx, reason)).await });
-    match hook.await {
+    let ran = ctx.as_turn(pin!(hook)).await;
+    match ran {
         Ok(Ok(())) => {}
         Ok(Err(_)) => {
             let why = format!("`deactivate` has not returned within {DEACTIVATE_LIMIT:?}");

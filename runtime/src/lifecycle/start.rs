@@ -220,7 +220,7 @@ async fn run_activate(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<Boo
     act.note_since(now);
     let ctx = AnyCtx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
-    let ran = Caught(pin!(async { g.activate(&ctx).await })).await;
+    let ran = ctx.as_turn(Caught(pin!(async { g.activate(&ctx).await }))).await;
     ran.unwrap_or_else(|panic| Err(panic.in_hook("activate"))).map_err(failed)?;
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));

@@ -1,5 +1,5 @@
-//! What surrounds the method of some turns while it is polled: a tracing span, and the [`Try`] of a turn that may run again.
-//! Most turns have neither, and pay only for that check.
+//! What surrounds the method of some turns while it is polled: a tracing span, the [`Try`] of a turn that may run again, and
+//! the turn's origin, if the grain keeps references. Most turns have none of these, and pay only for that check.
 
 use std::sync::Arc;
 
@@ -18,7 +18,11 @@ impl Around {
     /// For a turn that is about to start.
     #[inline(always)]
     pub(super) fn begin(act: &Activation, header: &mut Header, method: &'static str) -> Option<Box<Self>> {
-        if header.trail.has_context() { Self::of_context(act, header, method) } else { None }
+        if header.trail.has_context() || act.has_kept_references() {
+            Self::of_context(act, header, method)
+        } else {
+            None
+        }
     }
 
     #[cold]
@@ -38,7 +42,8 @@ impl Around {
     ) -> Option<Box<Self>> {
         running.iter().for_each(|running| header.trail.set_running(running.clone()));
         let span = traced::begin(act, header, method);
-        (span.is_some() || running.is_some()).then(|| Box::new(Self { span, running }))
+        (span.is_some() || running.is_some() || act.has_kept_references())
+            .then(|| Box::new(Self { span, running }))
     }
 
     /// For one poll of the method.

@@ -1,6 +1,6 @@
 //! Runs the system queue, which goes ahead of calls: timers, results of spawned work, flushes and ends.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use millet_core::{BootTime, BoxFuture};
 
@@ -127,7 +127,7 @@ async fn background_turn(
     act.mark_background(now);
     let ctx = AnyCtx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
     // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
-    let ran = caught(async { work(g, &ctx).await }).await;
+    let ran = ctx.as_turn(pin!(caught(async { work(g, &ctx).await }))).await;
     act.between_turns();
     if let Err(panic) = ran {
         answer_panic(act, panic, "(timer or continuation)");

@@ -50,13 +50,13 @@ pub(crate) async fn shared_turn(
     let mut method = g.read(ctx, message);
     let mut turn = Caught(method.as_mut());
     let ended = match around {
-        None => turn.await,
+        None => ctx.as_turn(turn).await,
         Some(around) => {
             let entered = poll_fn(move |cx| {
                 let _entered = around.enter();
                 Pin::new(&mut turn).poll(cx)
             });
-            Box::pin(entered).await
+            Box::pin(ctx.as_turn(entered)).await
         }
     };
     Read { panicked: has_panicked(ctx, ended, name), wakes_a_lane: ctx.wakes_a_lane() }
@@ -126,16 +126,19 @@ impl Future for ExclusiveTurn<'_> {
 
     #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<bool> {
-        let around = self.around;
+        let (ctx, around) = (self.ctx, self.around);
         let mut method = Caught(self.method.as_mut());
         let polled = match around {
             None => Pin::new(&mut method).poll(cx),
             Some(around) => {
-                let _entered = around.enter();
+                let _entered = (around.enter(), ctx.enter());
                 Pin::new(&mut method).poll(cx)
             }
         };
-        polled.map(|ended| has_panicked(self.ctx, ended, self.name))
+        polled.map(|ended| {
+            ctx.release_references(true);
+            has_panicked(ctx, ended, self.name)
+        })
     }
 }
 

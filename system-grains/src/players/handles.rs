@@ -21,7 +21,7 @@ use millet_edge::{
     protocol::{Attach, ConnectionId, Count, EVERYBODY, Order, Ordered, Stage, StreamName, context},
     stream::{Message, Position},
 };
-use millet_runtime::{Ctx, Detached, Grain};
+use millet_runtime::{Ctx, Detached, Grain, HandleDeadline};
 use serde::de::DeserializeOwned;
 
 pub use self::sender::RoomSender;
@@ -43,16 +43,16 @@ pub trait ClientCtx {
     /// The client whose call this turn serves, directly or by way of other grains.
     fn client(&self) -> Client<'_>;
 
-    /// A user, for this turn.
+    /// A user. The handle has the deadline of the turn that uses it, so a field may keep it.
     fn user(&self, id: impl Display) -> UserHandle;
 
-    /// A room, for this turn.
+    /// A room. The handle may be kept as that of a [`user`](Self::user).
     ///
     /// The name `everybody` means [`ClientCtx::everybody`], unless a client may have chosen it: in a client's call to a
     /// grain with that key, or from a user with that id, the handle refuses to publish and to configure.
     fn room(&self, name: impl Display) -> RoomHandle;
 
-    /// The room that every session is in, for this turn.
+    /// The room that every session is in.
     fn everybody(&self) -> RoomHandle {
         RoomHandle { is_reserved: false, ..self.room(EVERYBODY) }
     }
@@ -60,7 +60,7 @@ pub trait ClientCtx {
 
 impl<G: Grain> ClientCtx for Ctx<G> {
     fn client(&self) -> Client<'_> {
-        Client { calls: Calls::of(self), context: self.context() }
+        Client { calls: Calls::until(self.detached(), self.deadline()), context: self.context() }
     }
 
     fn user(&self, id: impl Display) -> UserHandle {
@@ -72,7 +72,7 @@ impl<G: Grain> ClientCtx for Ctx<G> {
         let is_reserved = name == EVERYBODY
             && client.entry(context::CONNECTION).or(client.user()).is_some()
             && (self.key().to_string() == name || client.user() == Some(EVERYBODY));
-        RoomHandle { calls: client.calls, name: name.into(), is_reserved }
+        RoomHandle { calls: Calls::of(self), name: name.into(), is_reserved }
     }
 }
 
@@ -158,10 +158,7 @@ pub struct UserHandle {
 impl UserHandle {
     /// A handle that belongs to no turn: for spawned work, with `ctx.detached()`.
     pub fn new(out: Detached, id: impl Display) -> Self {
-        Self {
-            calls: Calls { out, deadline: BootTime::NEVER },
-            name: StreamName::User(id.to_string().into()),
-        }
+        Self { calls: Calls::until(out, BootTime::NEVER), name: StreamName::User(id.to_string().into()) }
     }
 
     /// Sends the user an event, and returns when it has its place in the user's stream. False if the user has no
@@ -259,11 +256,7 @@ pub struct RoomHandle {
 impl RoomHandle {
     /// A handle that belongs to no turn: for spawned work, with `ctx.detached()`.
     pub fn new(out: Detached, name: impl Display) -> Self {
-        Self {
-            calls: Calls { out, deadline: BootTime::NEVER },
-            name: name.to_string().into(),
-            is_reserved: false,
-        }
+        Self { calls: Calls::until(out, BootTime::NEVER), name: name.to_string().into(), is_reserved: false }
     }
 
     /// Lets a user in until the last session ends. The user hears everything that is published after this has returned.
@@ -408,16 +401,20 @@ impl RoomHandle {
 #[derive(Clone)]
 struct Calls {
     out: Detached,
-    deadline: BootTime,
+    deadline: HandleDeadline,
 }
 
 impl Calls {
     fn of<G: Grain>(ctx: &Ctx<G>) -> Self {
-        Self { out: ctx.detached(), deadline: ctx.deadline() }
+        Self { out: ctx.detached(), deadline: HandleDeadline::of(ctx) }
+    }
+
+    fn until(out: Detached, deadline: BootTime) -> Self {
+        Self { out, deadline: HandleDeadline::fixed(deadline) }
     }
 
     fn left(&self) -> Duration {
-        self.deadline.since(self.out.clock().boottime()).min(DEFAULT_DEADLINE)
+        self.deadline.now().since(self.out.clock().boottime()).min(DEFAULT_DEADLINE)
     }
 
     async fn call<M: Method<Error = Infallible>>(
@@ -439,10 +436,7 @@ impl Calls {
 
     /// For a preliminary call, which must leave time for the main one.
     fn with_short_deadline(&self) -> Self {
-        Self {
-            out: self.out.clone(),
-            deadline: self.out.clock().boottime().after(HEAD_WAIT.min(self.left() / 2)),
-        }
+        Self::until(self.out.clone(), self.out.clock().boottime().after(HEAD_WAIT.min(self.left() / 2)))
     }
 
     async fn head(&self, room: &StreamName) -> Option<Position> {

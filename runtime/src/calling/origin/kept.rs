@@ -1,0 +1,185 @@
+//! References that other code uses than the turn that has made them, such as those in a grain's fields.
+//!
+//! Such a reference must not act for the caller of that turn. So an origin *escapes* when its turn ends while a reference
+//! still has it, or when its shared turn waits and other turns can run. While an activation has an escaped origin, each of
+//! its turns enters its own origin in a thread-local for every poll. An escaped reference takes context, chain and deadline
+//! from there. The turns of other activations pay only for reading the count.
+
+use std::{
+    cell::RefCell,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use millet_core::{BootTime, Chain, RequestId};
+
+use super::{Ids, Origin};
+use crate::calling::header::Trail;
+
+thread_local! {
+    static ENTERED: RefCell<Option<Code>> = const { RefCell::new(None) };
+}
+
+/// The code of a grain that a thread runs.
+pub(crate) enum Code {
+    Turn(Arc<Origin>),
+    /// Work that this turn has spawned. The origin only identifies the turn.
+    Work(Weak<Origin>),
+}
+
+/// Restores the previously entered code when it is dropped.
+pub(crate) struct Entered(Option<Code>);
+
+impl Code {
+    /// For one poll.
+    pub(crate) fn enter(self) -> Entered {
+        Entered(ENTERED.replace(Some(self)))
+    }
+}
+
+impl Drop for Entered {
+    #[inline(never)]
+    fn drop(&mut self) {
+        drop(ENTERED.replace(self.0.take()));
+    }
+}
+
+/// How far an origin has left its turn.
+#[derive(Default)]
+pub(crate) struct Escape {
+    /// Its activation counts it.
+    has_escaped: AtomicBool,
+    has_turn_ended: AtomicBool,
+}
+
+/// Who uses a reference now.
+pub(crate) enum UsedBy {
+    /// The turn that has made it, or work of that turn.
+    OwnTurn,
+    /// Another turn of the same activation.
+    OtherTurn(Arc<Origin>),
+    /// Other code, after the turn that has made it has ended.
+    Outside,
+}
+
+impl Origin {
+    /// The origin of the turn that has made it.
+    #[inline(always)]
+    fn turn(self: &Arc<Self>) -> &Arc<Self> {
+        if let Ids::Detached(turn) = &self.ids { turn } else { self }
+    }
+
+    /// Its turn has ended, or is a shared one and waits. Call it before another turn runs.
+    pub(crate) fn note_escape(self: &Arc<Self>, has_turn_ended: bool) {
+        let has_references = Arc::strong_count(self) > 1;
+        self.escape.has_turn_ended.store(has_turn_ended, Ordering::Release);
+        if has_references
+            && !self.escape.has_escaped.swap(true, Ordering::AcqRel)
+            && let Some(fence) = self.fence.upgrade()
+        {
+            fence.escaped_origins().fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn has_escaped(self: &Arc<Self>) -> bool {
+        self.turn().escape.has_escaped.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn used_by(self: &Arc<Self>) -> UsedBy {
+        if !self.has_escaped() {
+            return UsedBy::OwnTurn;
+        }
+        let own = self.turn();
+        let entered = ENTERED.try_with(|entered| match entered.borrow().as_ref()? {
+            Code::Turn(turn) if Arc::ptr_eq(turn, own) => Some(UsedBy::OwnTurn),
+            Code::Turn(turn) => turn.fence.ptr_eq(&own.fence).then(|| UsedBy::OtherTurn(turn.clone())),
+            Code::Work(turn) => (turn.as_ptr() == Arc::as_ptr(own)).then_some(UsedBy::OwnTurn),
+        });
+        entered.ok().flatten().unwrap_or_else(|| match own.escape.has_turn_ended.load(Ordering::Acquire) {
+            true => UsedBy::Outside,
+            // A task that the turn has started by itself, and may wait for.
+            false => UsedBy::OwnTurn,
+        })
+    }
+
+    /// The origin of a call that is made now. `fresh` gives a new request id.
+    pub(crate) fn for_call(self: &Arc<Self>, fresh: impl FnOnce() -> RequestId) -> Arc<Self> {
+        match self.used_by() {
+            UsedBy::OwnTurn => self.clone(),
+            // Stored retries depend on how detached references number their calls.
+            UsedBy::OtherTurn(turn) if matches!(self.ids, Ids::Detached(_)) => {
+                turn.detached_with(turn.trail.clone(), turn.deadline, fresh())
+            }
+            UsedBy::OtherTurn(turn) => turn,
+            UsedBy::Outside => self.detached_with(Trail::default(), BootTime::NEVER, fresh()),
+        }
+    }
+
+    /// The deadline of a call that is made now.
+    pub(crate) fn deadline_now(self: &Arc<Self>) -> BootTime {
+        match self.used_by() {
+            UsedBy::OwnTurn => self.deadline,
+            UsedBy::OtherTurn(turn) => turn.deadline,
+            UsedBy::Outside => BootTime::NEVER,
+        }
+    }
+
+    /// An origin with the context of the turn that uses this one now, and without its chain and deadline.
+    pub(crate) fn detached(self: &Arc<Self>, request: RequestId) -> Arc<Self> {
+        let now = self.for_call(|| request);
+        now.detached_with(Trail::new(Chain(None), now.trail.context().cloned()), BootTime::NEVER, request)
+    }
+
+    fn detached_with(self: &Arc<Self>, trail: Trail, deadline: BootTime, request: RequestId) -> Arc<Self> {
+        Arc::new(Self {
+            grain: self.grain.clone(),
+            deadline,
+            request,
+            trail,
+            session: self.session,
+            epoch: self.epoch,
+            fence: self.fence.clone(),
+            calls: 0.into(),
+            refused: 0.into(),
+            ids: Ids::Detached(self.turn().clone()),
+            escape: Escape::default(),
+        })
+    }
+}
+
+impl Drop for Origin {
+    fn drop(&mut self) {
+        if *self.escape.has_escaped.get_mut()
+            && let Some(fence) = self.fence.upgrade()
+        {
+            fence.escaped_origins().fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The deadline of a handle that a grain may keep: a fixed one, or that of the turn that uses the handle.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct HandleDeadline {
+    fixed: BootTime,
+    origin: Option<Arc<Origin>>,
+}
+
+impl HandleDeadline {
+    /// The same for every user of the handle.
+    pub fn fixed(deadline: BootTime) -> Self {
+        Self { fixed: deadline, origin: None }
+    }
+
+    pub(crate) fn of_origin(origin: Arc<Origin>) -> Self {
+        Self { fixed: BootTime::NEVER, origin: Some(origin) }
+    }
+
+    /// The deadline of a call that is made now.
+    pub fn now(&self) -> BootTime {
+        self.origin.as_ref().map_or(self.fixed, Origin::deadline_now)
+    }
+}
