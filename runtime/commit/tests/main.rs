@@ -22,4 +22,5 @@ mod retries;
 mod sends;
 mod stage;
 mod transactions;
+mod unreadable;
 mod versions;

@@ -9,6 +9,7 @@
 //! - `detached` calls from outside a turn, `many` calls several grains at once, and `routed` finds the key in the
 //!   arguments. `grains` makes references outside of any grain.
 //! - `rings` finds calls that wait for each other, and `retrying` sends a call again.
+//! - `stored` encodes the arguments of calls that run later.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
@@ -33,6 +34,7 @@ pub(crate) mod routed;
 pub(crate) mod service;
 #[doc(hidden)]
 pub mod slot;
+pub(crate) mod stored;
 pub(crate) mod tell;
 pub(crate) mod wait;
 pub(crate) mod wire_reply;

@@ -8,6 +8,7 @@ use super::timer::TimerHandle;
 use crate::{
     Ctx, Grain,
     activation::{Activation, any_grain::Fire, cold::TimerCall},
+    calling::stored::encode_stored_args,
 };
 
 impl<G: Grain> Ctx<G> {
@@ -15,7 +16,7 @@ impl<G: Grain> Ctx<G> {
     /// [migrates](crate::migrates). It replaces a method timer of the same name. The method's result is dropped.
     ///
     /// # Errors
-    /// The arguments cannot be encoded.
+    /// The arguments cannot be encoded, or cannot be read back.
     pub fn method_timer<M: Method<Service = G::Service>>(
         &self,
         name: &str,
@@ -23,7 +24,7 @@ impl<G: Grain> Ctx<G> {
         after: Duration,
         every: Option<Duration>,
     ) -> Result<TimerHandle, PlatformError> {
-        let args = M::encode_args(&args)?;
+        let args = encode_stored_args::<M>(&args)?;
         let call = TimerCall { name: name.to_owned(), method: M::INFO.id.0, args };
         self.any.note_lasting("a timer")?;
         Ok(set(&self.any.act, call, after, every))

@@ -16,7 +16,7 @@ use millet_core::{
 use crate::{
     Ctx, Grain, Hosted,
     activation::any_ctx::{AnyCtx, Note},
-    calling::{rings::millis, service::ServiceTable},
+    calling::{rings::millis, service::ServiceTable, stored::encode_stored_args},
 };
 
 /// A service that takes sends. Generated code implements it.
@@ -41,10 +41,11 @@ impl<S: Hosted> Sending<'_, S> {
     /// Adds a call of `M` to the turn's commit.
     ///
     /// # Errors
-    /// `BadKey`. `TooLarge` above 1 MiB. `BadArgument` in a `&self` method, for a pool, and beyond 4,000 sends in a turn.
-    /// `Overloaded` while the inbox is known to be full. A turn that returns an error after any of these stores nothing.
+    /// `BadKey`. `TooLarge` above 1 MiB. `BadArgument` in a `&self` method, for a pool, beyond 4,000 sends in a turn, and
+    /// for arguments that their own type cannot read back. `Overloaded` while the inbox is known to be full. A turn that
+    /// returns an error after any of these stores nothing.
     pub fn send<M: Method<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
-        self.any.send(M::INFO.name, M::encode_args(&args))
+        self.any.send(M::INFO.name, encode_stored_args::<M>(&args))
     }
 }
 

@@ -10,7 +10,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use millet_core::{
     CallError, Epoch, ErrorKind, Method, PlatformError, Service, envelope::no_context, limits,
 };
-use millet_runtime::{Ctx, Detached, Grain, Placement};
+use millet_runtime::{Ctx, Detached, Grain, Placement, encode_stored_args};
 
 use crate::reminders::{
     Calls, PageService,
@@ -36,8 +36,8 @@ pub trait RemindCtx<G: Grain> {
     /// Each call is made at least once: it is repeated until the method has answered.
     ///
     /// # Errors
-    /// `TooLarge` for a name over 128 bytes or arguments over 1 KiB; `BadArgument` for a wrong schedule, and in a
-    /// pool; else as any call. A repeat may begin a new series.
+    /// `TooLarge` for a name over 128 bytes or arguments over 1 KiB; `BadArgument` for a wrong schedule, for
+    /// arguments that their own type cannot read back, and in a pool; else as any call. A repeat may begin a new series.
     ///
     /// Cancel safety: the reminder may be set or not.
     fn remind<M: Method<Service = G::Service>>(
@@ -235,7 +235,7 @@ impl<S: Service> Reminder<S> {
                        reminder and call the pool";
             return Err(ErrorKind::BadArgument { why: why.into() }.into());
         }
-        let args = M::encode_args(args)?;
+        let args = encode_stored_args::<M>(args)?;
         for (what, bytes, limit) in
             [("name", self.id.name.len(), NAME_BYTES), ("arguments", args.len(), ARGUMENT_BYTES)]
         {

@@ -1,0 +1,39 @@
+//! Encodes the arguments of a call that runs later: a send, a reminder or a method timer.
+//!
+//! Serde can write values that the same type cannot read, such as a `u128` in a tagged enum. Nobody would hear of that when
+//! the call is due. So the arguments are read back at once, as a state is before its save.
+
+use bytes::Bytes;
+use millet_core::{ErrorKind, Method};
+
+use crate::unwind::caught_now;
+
+/// As [`Method::encode_args`].
+///
+/// # Errors
+/// Also `BadArgument` if this build cannot read the result.
+#[doc(hidden)]
+#[inline]
+pub fn encode_stored_args<M: Method>(args: &M::Args) -> Result<Bytes, ErrorKind> {
+    readable(M::encode_args(args), read::<M>)
+}
+
+fn read<M: Method>(args: Bytes) -> Result<(), ErrorKind> {
+    M::decode_args(args).map(drop)
+}
+
+fn readable(
+    args: Result<Bytes, ErrorKind>,
+    read: fn(Bytes) -> Result<(), ErrorKind>,
+) -> Result<Bytes, ErrorKind> {
+    let args = args?;
+    let why = match caught_now(|| read(args.clone())) {
+        Ok(Ok(())) => return Ok(args),
+        Ok(Err(ErrorKind::BadArgument { why })) => why,
+        Ok(Err(other)) => other.to_string(),
+        Err(panic) => panic.in_hook("Deserialize"),
+    };
+    Err(ErrorKind::BadArgument {
+        why: format!("the receiver could not read these arguments; change their type: {why}"),
+    })
+}
