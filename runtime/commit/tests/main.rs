@@ -12,6 +12,7 @@ mod hooks;
 mod hot;
 mod kept;
 mod kinds;
+mod last_turns;
 mod lost_holds;
 mod market;
 mod paged;

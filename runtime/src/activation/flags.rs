@@ -1,11 +1,11 @@
-//! The flags of an activation: one atomic byte, so that a run reads all of them with one load.
+//! The flags of an activation: one atomic number, so that a run reads all of them with one load.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU16, Ordering};
 
-const SYSTEM_QUEUE: u8 = Flag::System as u8 | Flag::Look as u8;
+const SYSTEM_QUEUE: u16 = Flag::System as u16 | Flag::Look as u16;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
+#[repr(u16)]
 pub(crate) enum Flag {
     /// Something waits in the system queue. No new reader joins those that run.
     System = 1,
@@ -23,33 +23,41 @@ pub(crate) enum Flag {
     Excused = 64,
     /// It has [`commits`](super::Activation::commits), so its outputs may have to wait or to join a transaction.
     Commits = 128,
+    /// The grain asked to end after the turn that runs. No new reader joins.
+    EndAfterTurn = 256,
 }
 
 #[derive(Default)]
-pub(crate) struct Flags(AtomicU8);
+pub(crate) struct Flags(AtomicU16);
 
 impl Flags {
     /// Sets a flag. False if it was set already.
     #[inline]
     pub(crate) fn set(&self, flag: Flag) -> bool {
-        self.0.fetch_or(flag as u8, Ordering::AcqRel) & flag as u8 == 0
+        self.0.fetch_or(flag as u16, Ordering::AcqRel) & flag as u16 == 0
     }
 
     #[inline]
     pub(crate) fn has(&self, flag: Flag) -> bool {
-        self.0.load(Ordering::Acquire) & flag as u8 != 0
+        self.0.load(Ordering::Acquire) & flag as u16 != 0
     }
 
     /// Whether a turn that has changed no state can simply reply.
     #[inline]
     pub(crate) fn is_plain(&self) -> bool {
-        self.0.load(Ordering::Acquire) & (Flag::SaveFailed as u8 | Flag::Commits as u8) == 0
+        self.0.load(Ordering::Acquire) & (Flag::SaveFailed as u16 | Flag::Commits as u16) == 0
+    }
+
+    /// Whether the activation ends after the turn that runs.
+    #[inline]
+    pub(crate) fn is_last_turn(&self) -> bool {
+        self.0.load(Ordering::Acquire) & (Flag::SaveFailed as u16 | Flag::EndAfterTurn as u16) != 0
     }
 
     /// No flag but `Commits` is set: a message may run at once.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.load(Ordering::Acquire) & !(Flag::Commits as u8) == 0
+        self.0.load(Ordering::Acquire) & !(Flag::Commits as u16) == 0
     }
 
     #[inline]

@@ -50,7 +50,7 @@ use std::{
 
 use any_grain::AnyGrain;
 use cold::{Cold, EndGuard, Leftovers};
-use flags::Flags;
+use flags::{Flag, Flags};
 use host::Host;
 pub(crate) use millet_commit::fields::slots;
 use millet_core::{
@@ -139,7 +139,7 @@ pub(crate) struct Activation {
 pub(crate) struct Inner {
     grain: Option<Box<dyn AnyGrain>>,
     pub(crate) phase: Phase,
-    /// A copy of [`flags::Flag::Lost`], in the senders' cache line.
+    /// A copy of [`Flag::Lost`], in the senders' cache line.
     is_lost: bool,
     /// A timer is set to look at the messages that wait.
     is_watched: bool,
@@ -207,6 +207,12 @@ impl Activation {
         let inner = self.inner.lock();
         inner.cold.as_ref().is_none_or(|c| !c.has_messages() && c.work.is_empty() && c.system.is_empty())
             && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
+    }
+
+    /// Has it end after the turn that runs. If `activate` could do that, no activation would get to the waiting calls.
+    pub(crate) fn end_after_turn(&self) {
+        let is_running = self.inner.lock().phase == Phase::Running;
+        self.flags.set(if is_running { Flag::EndAfterTurn } else { Flag::EndWhenIdle });
     }
 
     pub(crate) fn go(&self, event: Event) {

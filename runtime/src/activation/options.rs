@@ -255,7 +255,7 @@ impl GrainOptions {
 pub enum EndReason {
     /// Nobody called it for [`GrainOptions::idle_after`], or for a second on a node that is short of room.
     Idle,
-    /// It asked to ([`crate::Ctx::deactivate_when_idle`]).
+    /// It asked to ([`crate::Ctx::deactivate_when_idle`], [`crate::Ctx::deactivate_after_turn`]).
     Requested,
     /// The node is leaving.
     Drain,

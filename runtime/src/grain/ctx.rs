@@ -206,6 +206,15 @@ impl<G: Grain> Ctx<G> {
     pub fn deactivate_when_idle(&self) {
         self.any.act.flags.set(Flag::EndWhenIdle);
     }
+
+    /// Ends the activation in good order after this turn and its commit, however busy it is. Waiting calls go to the next
+    /// activation, which loads the states again. Timers and spawned work are dropped.
+    ///
+    /// Turns that belong with this one still run here: `&self` turns that have begun, the rest of its transaction, and
+    /// messages that share its commit. In `activate` it does what [`deactivate_when_idle`](Self::deactivate_when_idle) does.
+    pub fn deactivate_after_turn(&self) {
+        self.any.act.end_after_turn();
+    }
 }
 
 impl HandleDeadline {

@@ -126,7 +126,7 @@ fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) ->
     let shared = |m: &Message| m.info.shared;
     let reentrant =
         |m: &Message| shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key);
-    let all = all && !act.flags.has(Flag::System);
+    let all = all && !act.flags.has(Flag::System) && !act.flags.has(Flag::EndAfterTurn);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();
         while all && joining.len() < room && returned.front().is_some_and(|m| shared(m)) {

@@ -140,8 +140,8 @@ async fn background_turn(
         ctx.note_cause(g, "(timer or continuation)");
         g.is_dirty() || save_policy::note_turn(act)
     };
-    if !run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
-        return Ok(());
+    if run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
+        Box::pin(save_caught(act, save_policy::end_turn(act, g, ctx.header.deadline))).await?;
     }
-    Box::pin(save_caught(act, save_policy::end_turn(act, g, ctx.header.deadline))).await
+    if act.flags.has(Flag::EndAfterTurn) { Err(EndReason::Requested) } else { Ok(()) }
 }

@@ -90,8 +90,8 @@ pub(crate) fn ended(act: &Activation, panicked: bool) -> Option<EndReason> {
     act.between_turns();
     if panicked {
         Some(EndReason::Panicked)
-    } else if act.flags.has(Flag::SaveFailed) {
-        Some(EndReason::SaveFailed)
+    } else if act.flags.is_last_turn() {
+        Some(if act.flags.has(Flag::SaveFailed) { EndReason::SaveFailed } else { EndReason::Requested })
     } else {
         None
     }
