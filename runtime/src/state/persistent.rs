@@ -405,6 +405,24 @@ mod tests {
         assert!(state.encode().unwrap_err().contains("marks a table"));
     }
 
+    /// The upgrade page of 0.1.2 gives this remedy.
+    #[test]
+    fn a_states_own_upgrade_is_called_through_a_dereference() {
+        #[derive(Default)]
+        struct Castle(u32);
+        impl Castle {
+            fn upgrade(&mut self) {
+                self.0 += 1;
+            }
+            fn secret(&self) -> u32 {
+                self.0
+            }
+        }
+        let mut castle = Persistent::<Castle>::new(slot());
+        (*castle).upgrade();
+        assert_eq!(((*castle).secret(), castle.is_dirty()), (1, true));
+    }
+
     /// Millions of idle grains have one.
     #[test]
     fn a_state_takes_32_bytes_beside_its_value() {
