@@ -5,7 +5,14 @@
 //! from the turn's id (T14). It also records why calls have failed, so that an outage does not count against the message
 //! (T16). It belongs to the turn's future, so it also covers references that are kept in fields.
 
-use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
+use std::{
+    cell::RefCell,
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
 
 use millet_core::{GrainId, RequestId, sabotage};
 use parking_lot::Mutex;
@@ -37,6 +44,7 @@ pub struct Try {
     is_by_position: bool,
     counts: CallCounts,
     seen: Mutex<Seen>,
+    has_open_failure: AtomicBool,
     /// Only for stored work.
     last_calls: Option<Arc<LastCalls>>,
 }
@@ -73,8 +81,8 @@ impl Try {
         let is_by_position = retry.as_ref().map_or(has_old_nodes, |retry| retry.is_by_position);
         sabotage!(T14, let is_by_position = true);
         let last_calls = retry.as_ref().and_then(|retry| retry.work).map(|_| last_calls.clone());
-        let (counts, seen) = Default::default();
-        Arc::new(Self { grain, request, retry, is_by_position, counts, seen, last_calls })
+        let (counts, seen, has_open_failure) = Default::default();
+        Arc::new(Self { grain, request, retry, is_by_position, counts, seen, has_open_failure, last_calls })
     }
 
     /// The try whose future this thread polls.
@@ -120,6 +128,9 @@ impl Try {
             Some(position) => ids::of_position(self.request, &self.grain, position),
             None => self.counts.next(first),
         };
+        if !only_reads {
+            self.has_open_failure.store(false, Relaxed);
+        }
         let (Some(retry), Some(last_calls)) = (&self.retry, &self.last_calls) else {
             return (id, self.retry.clone());
         };
@@ -144,6 +155,7 @@ impl Try {
 
     /// The turn has an effect other than a call, which may stand in for a refused call.
     pub fn note_effect(&self) {
+        self.has_open_failure.store(false, Relaxed);
         let mut seen = self.seen.lock();
         (seen.calls, seen.refused) = Default::default();
         seen.effect_count += 1;
@@ -156,8 +168,15 @@ impl Try {
 
     /// Something that the turn needs has failed.
     pub fn note(&self, fault: Fault) {
+        self.has_open_failure.store(true, Relaxed);
         let mut seen = self.seen.lock();
         seen.fault = seen.fault.max(fault);
+    }
+
+    /// Whether something that the turn needs has failed, and the turn has had no effect since. A later effect may be a
+    /// refund, after which the turn must not run again.
+    pub(crate) fn has_open_failure(&self) -> bool {
+        self.has_open_failure.load(Relaxed)
     }
 
     /// Whose fault it is if the turn fails now, whatever error its method makes of it.

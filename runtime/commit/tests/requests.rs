@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::{
     queue::after,
-    stage::{SECOND, ScriptRef, Stage, Step::*, assert_error, leased, outside, refused},
+    stage::{SECOND, ScriptRef, ScriptService, Stage, Step, Step::*, assert_error, leased, outside, refused},
 };
 
 /// Shows G11.
@@ -189,5 +189,62 @@ async fn a_hot_grain_moves_while_answers_wait_for_their_commit_and_no_request_fa
         let requests = time_of(0..400, async |id| one.once(id, vec![WaitMs(3), Add(id)]).await);
         tokio::join!(requests, after(800, stage.cluster.leave(host)));
         assert_eq!(stage.log(1).await.len(), 400);
+    }
+}
+
+/// Makes an error of its own of any failure of the step.
+fn wrapped(step: Step) -> Step {
+    Or(step.into(), Refuse.into())
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn g11_an_error_after_a_failed_call_is_no_answer() {
+    let call = wrapped(Call(9, vec![Broken(Panic.into()), Add(500)]));
+    let stage = Stage::start().await;
+    let steps = vec![Add(1), call];
+    assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+    assert_eq!(stage.log(1).await, [0; 0]);
+    outside(|outside| outside.is_mended = true);
+    for _ in 0..2 {
+        assert_eq!(stage.get(1).once(1, steps.clone()).await, Ok(1));
+    }
+    assert_eq!(stage.log(9).await, [500]);
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn g11_a_lost_write_of_a_callee_is_no_answer_whatever_error_wraps_it() {
+    let credit = wrapped(Pay(9, vec![Add(500)]));
+    for fault in [StoreFault::LoseRequest, StoreFault::LoseAnswer] {
+        // The caller hears the method's own error only if that hides nothing.
+        for (steps, is_heard, count) in [
+            (vec![credit.clone()], true, 0),
+            (vec![Add(1), credit.clone()], false, 1),
+            (vec![wrapped(Pay(2, vec![credit.clone()]))], true, 0),
+        ] {
+            let stage = Stage::start().await;
+            let _trap = stage.cluster.inject(Writes::of::<ScriptService>(9), fault.clone());
+            match stage.get(1).once(1, steps.clone()).await {
+                heard if is_heard => assert_eq!(heard, refused()),
+                heard => assert_error(heard, "Unknown", "retry"),
+            }
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, Ok(count), "{fault:?} {steps:?}");
+            assert_eq!(stage.log(9).await, [500]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn g11_an_error_after_a_compensated_failure_stays() {
+    for refund in [Pay(3, vec![Add(5)]), Post(3, vec![Add(5)])] {
+        let stage = Stage::start().await;
+        let deliver = Call(9, vec![First(0, Panic.into()), Add(1)]);
+        let steps = vec![Or(deliver.into(), Times(1, vec![refund, Refuse]).into())];
+        for _ in 0..2 {
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+        }
+        pass(SECOND).await;
+        assert_eq!([stage.log(3).await, stage.log(9).await], [vec![5], vec![]]);
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
 use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId, causes::Condition, sabotage,
+    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId,
+    causes::{Causes, Condition},
+    sabotage,
 };
 use tokio::sync::oneshot;
 
@@ -43,6 +45,7 @@ pub(crate) enum OnRefusal {
 /// A call of a `#[once]` method.
 struct Request {
     name: &'static str,
+    is_transaction: bool,
     key: RequestKey,
     digest: u64,
     /// That of its turn.
@@ -118,6 +121,7 @@ impl BorrowedGrain<'_> {
         refusal: OnRefusal,
     ) -> (Outcome, Fault) {
         let retry = Retry::of(&call.context).map(Arc::new);
+        let may_be_stored_by_caller = retry.is_some();
         let request = match self.request_of(&call, &retry) {
             Ok(request) => request,
             Err(why) => return (fail(why), Fault::Own),
@@ -142,7 +146,18 @@ impl BorrowedGrain<'_> {
             if matches!((&outcome, refusal), (Err(CallError::Platform(_)), _) | (Err(_), OnRefusal::Fail)) {
                 return outcome;
             }
-            let is_lost = has_failed && has_failed_send;
+            // Whatever error the method has made of a failure of the platform, it is no answer.
+            let failed = running
+                .as_ref()
+                .filter(|running| has_failed && request.is_some() && running.has_open_failure());
+            if let (Some(fault), Some(request)) = (failed.map(|running| running.fault()), &request)
+                && fault != Fault::Own
+                && !request.is_transaction
+                && (may_be_stored_by_caller || (!has_failed_send && self.has_changed(undo)))
+            {
+                return fail(not_answered(request.name, fault));
+            }
+            let is_lost = failed.is_some() || (has_failed && has_failed_send);
             // A joined call cannot be rolled back alone. Its error after a change aborts the transaction (T5).
             if (is_lost && cause != Cause::Joined) || (has_failed && refusal == OnRefusal::Undo) {
                 self.restore(undo);
@@ -170,7 +185,8 @@ impl BorrowedGrain<'_> {
         retry: &Option<Arc<Retry>>,
     ) -> Result<Option<Box<Request>>, ErrorKind> {
         let resident = &self.active.resident;
-        let Some((name, _)) = resident.method(call.method).filter(|(_, marks)| marks.once.is_some()) else {
+        let Some((name, marks)) = resident.method(call.method).filter(|(_, marks)| marks.once.is_some())
+        else {
             return Ok(None);
         };
         let fingerprint = panic_as_error(|| Ok(resident.fingerprint(call.method, call.args.clone())));
@@ -190,7 +206,16 @@ impl BorrowedGrain<'_> {
         }
         let (key, player) =
             ((call.method.0, BASE64.encode(named)), Player::of(call).filter(|_| retry.work.is_none()));
-        Ok(Some(Box::new(Request { name, key, digest: fingerprint.digest, id, retry, player })))
+        let is_transaction = marks.transaction.is_some();
+        Ok(Some(Box::new(Request {
+            name,
+            is_transaction,
+            key,
+            digest: fingerprint.digest,
+            id,
+            retry,
+            player,
+        })))
     }
 
     /// Finds the stored answer of a request.
@@ -268,4 +293,12 @@ impl BorrowedGrain<'_> {
 /// The method has run, and may have called others.
 fn not_saved(error: ErrorKind) -> PlatformError {
     ErrorKind::Unknown { why: format!("{TURN} was not saved: {}", reason(error)) }.into()
+}
+
+/// Replaces a method's own error after an outage, where that error would pass for final: the caller may store it as its own
+/// answer, or the turn's changes are rolled back while its calls stand.
+fn not_answered(method: &str, fault: Fault) -> PlatformError {
+    let why = format!("`{method}` returned an error after one of its calls failed; retry with the same id");
+    PlatformError::new(ErrorKind::Unknown { why: fault.named_in(why) })
+        .with_causes(Causes::new(Some(fault), None))
 }
