@@ -16,6 +16,7 @@ mod last_turns;
 mod lost_holds;
 mod market;
 mod paged;
+mod presence;
 mod queue;
 mod readers;
 mod requests;

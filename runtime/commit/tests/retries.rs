@@ -159,3 +159,73 @@ async fn a_transaction_draws_ids_from_blocks_that_no_abort_gives_back() {
     assert_eq!(stage.get(1).atomic(vec![Times(1100, vec![AddId])]).await, Ok(1100));
     assert!(stage.log(1).await.into_iter().eq(2..1102));
 }
+
+fn credit(coins: u32) -> Step {
+    Join(3, vec![Add(coins)])
+}
+
+/// Shows G9.
+#[tokio::test(start_paused = true)]
+async fn t14_a_failing_message_commits_each_transaction_once() {
+    for (step, wallet) in [
+        (credit(5), &[5][..]),
+        (Times(2, vec![credit(5)]), &[5, 5]),
+        (Call(4, vec![credit(5)]), &[5]),
+        (Join(4, vec![credit(5)]), &[5]),
+        (Join(4, vec![Post(3, vec![Add(5)])]), &[5]),
+        (Read(4, vec![Post(3, vec![Add(5)])]), &[5]),
+    ] {
+        let stage = sent(vec![step.clone(), Join(5, vec![Need(1), Add(1)]), Add(1)]).await;
+        assert_eq!((&stage.log(3).await[..], stage.parked(2).await.len()), (wallet, 1), "{step:?}");
+        // A refused transaction has committed nothing, so it runs again.
+        stage.run(5, vec![Add(50)]).await;
+        assert_eq!(stage.order(Verb::Retry).await, 1);
+        pass(SECOND).await;
+        assert_eq!([stage.log(2).await, stage.log(3).await, stage.log(5).await], [&[1], wallet, &[50, 1]]);
+    }
+}
+
+/// Shows G9.
+#[tokio::test(start_paused = true)]
+async fn t14_a_transaction_commits_once_through_a_crash_of_its_caller() {
+    let steps = || vec![credit(5), Add(1)];
+    for start in [PostAfter(2, 1, steps()), Call(2, vec![Remind(steps())])] {
+        let stage = Stage::built(leased, |node| node.reminders()).await;
+        stage.run(1, vec![start]).await;
+        let trap = stage.cluster.inject(Writes::of::<ScriptService>(2), StoreFault::Crash(CrashAt::Before));
+        pass(90 * SECOND).await;
+        assert_eq!((stage.log(2).await, stage.log(3).await, trap.hits().len()), (vec![1], vec![5], 1));
+    }
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn t14_a_retried_request_commits_its_transaction_once() {
+    let (stage, steps) = (Stage::start().await, vec![Or(credit(5).into(), Refuse.into())]);
+    let _trap = stage.cluster.inject(Writes::of::<ScriptService>(3), StoreFault::LoseAnswer);
+    assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+    assert_eq!(stage.get(1).once(1, steps).await, Ok(0));
+    assert_eq!(stage.log(3).await, [5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn t14_a_transaction_with_other_arguments_parks_a_message_and_stops_no_reminder() {
+    let steps = vec![Shuffled(vec![credit(5), credit(7)]), First(0, Refuse.into()), Add(1)];
+    let stage = Stage::with(|options| options.message_tries(2)).await;
+    stage.run(1, vec![Post(2, steps.clone())]).await;
+    pass(SECOND).await;
+    assert_eq!(stage.log(3).await, [7, 5]);
+    assert!(stage.parked(2).await[0].contains("other arguments"));
+
+    let stage = sent(vec![Remind(steps)]).await;
+    assert_eq!([stage.log(2).await, stage.log(3).await], [vec![1], vec![7, 5, 5, 7]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_stores_no_answer_unless_it_has_an_effect_and_may_be_retried() {
+    let stage = sent(vec![Join(4, vec![Read(5, vec![])]), Read(6, vec![]), JoinIdempotent(7)]).await;
+    stage.run(1, vec![credit(5)]).await;
+    for key in 3..8 {
+        assert_eq!(stage.stored::<serde_json::Value>(key, "millet.requests").await, serde_json::Value::Null);
+    }
+}

@@ -58,6 +58,8 @@ pub enum Step {
     PayDetached(u64, Vec<Step>),
     /// Calls the transaction that an argument names.
     JoinOnce(u64, Vec<Step>),
+    /// Calls an idempotent transaction.
+    JoinIdempotent(u64),
     /// An outside effect.
     Charge,
     /// Adds the next id of a sequence.
@@ -158,6 +160,12 @@ impl Script {
     #[transaction]
     async fn atomic(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
         self.plain(ctx, steps).await
+    }
+
+    #[idempotent]
+    #[transaction]
+    async fn set_note(&mut self, _: &Ctx<Self>, note: u32) {
+        *self.behind = note;
     }
 
     #[once(_id)]
@@ -287,6 +295,7 @@ impl Script {
                 _ = ScriptRef::from((*other(key)).clone().detached()).pay(steps).await?
             }
             Step::JoinOnce(key, steps) => _ = other(key).both(1, steps).await?,
+            Step::JoinIdempotent(key) => other(key).set_note(1).await.map_err(PlatformError::from)?,
             Step::Charge => _ = outside(|outside| outside.charges.insert(ctx.effect_key(0).to_string())),
             Step::AddId => {
                 let id = ctx.id_sequence("items").next().await?;

@@ -112,6 +112,9 @@ impl Resident for Activation {
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
         Some((self.host.method(id)?.name, self.host.grain.service.marks_of(id)))
     }
+    fn is_idempotent(&self, id: MethodId) -> bool {
+        self.host.method(id).is_some_and(|info| info.idempotent && !info.shared)
+    }
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind> {
         (self.host.grain.service.fingerprint)(method, args)
     }

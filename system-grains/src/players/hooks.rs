@@ -1,7 +1,7 @@
 //! Calls the JOINED or LEFT methods of a user's grains.
 //!
 //! Each method is retried separately, at most [`limits::HOOK_TRIES`] times: one that never answers must not block the user's
-//! logins for ever.
+//! logins for ever. All attempts for one session have the same request id (T14).
 
 use std::sync::Arc;
 
@@ -13,7 +13,10 @@ use millet_edge::{
     login::{Done, Hook, Job},
     protocol::context,
 };
-use millet_runtime::Detached;
+use millet_runtime::{
+    Detached,
+    commit::{Retry, rules::ids},
+};
 use tokio::time::sleep;
 
 use crate::players::RETRY;
@@ -92,10 +95,15 @@ async fn call(
     let (grain, method) = (GrainId::new(hook.ty.clone(), key), &hook.method);
     let args = Bytes::from_static(if hook.is_protobuf { &[] } else { NO_FIELDS });
     let context = [(context::USER, user.to_owned()), (context::SESSION, session.to_string())];
-    let context = Arc::new([&context.map(|(name, value)| (name.to_owned(), value)), extra].concat());
+    let retry = Retry::default().by_position(out.has_old_nodes()).entry();
+    let context =
+        Arc::new([&context.map(|(name, value)| (name.to_owned(), value)), extra, &[retry]].concat());
+    let class = extra.iter().find(|(name, _)| name == context::DEVICE).map(|(_, class)| class.as_str());
+    let request = ids::of_session(&grain, MethodId::of(method), session, class);
     while failed < limits::HOOK_TRIES {
         let to = (grain.clone(), MethodId::of(method));
-        let Err(error) = out.call(to, args.clone(), context.clone(), limits::CALL_DEADLINE).await else {
+        let Err(error) = out.call_as(request, to, args.clone(), context.clone(), limits::CALL_DEADLINE).await
+        else {
             return End::Over;
         };
         tracing::warn!(%grain, %method, session, %error, "a call of JOINED or LEFT has failed");

@@ -31,6 +31,8 @@ pub trait Resident: Owner {
     fn slots(&self) -> Vec<Arc<Slot>>;
     /// The name and marks of a method, if this build has it.
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)>;
+    /// Whether a method that takes `&mut self` declares that it may run twice.
+    fn is_idempotent(&self, id: MethodId) -> bool;
     /// Reads the arguments of a `#[once]` method.
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind>;
     /// Has [`Active::serve`](crate::Active::serve) called once, ahead of the mailbox, unless the activation ends first.

@@ -20,6 +20,10 @@
 //! - An answer is kept for `requests_kept`. If a message has made the request, it is kept as long as that message, too
 //!   (T14).
 //!
+//! A `#[transaction]` method without `#[once]` stores its answer too, if its caller's turn may run again and it commits a
+//! change. So a retry repeats no transaction. One that refuses, only reads or is `#[idempotent]` stores nothing, and
+//! runs again.
+//!
 //! `turn.rs` looks a request up, runs it and stores its answer. `table.rs` opens the table. `players.rs` limits the bytes
 //! that one player can add, and `forget.rs` deletes expired answers.
 

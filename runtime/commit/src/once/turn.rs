@@ -7,6 +7,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
 use millet_core::{
     BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId,
     causes::{Causes, Condition},
+    marks::Fingerprint,
     sabotage,
 };
 use tokio::sync::oneshot;
@@ -42,10 +43,12 @@ pub(crate) enum OnRefusal {
     Fail,
 }
 
-/// A call of a `#[once]` method.
+/// A call of a `#[once]` method, or one that begins a transaction and may be retried.
 struct Request {
     name: &'static str,
     is_transaction: bool,
+    /// The method lacks `#[once]`. Only the answer of a transaction that has changed something is stored.
+    is_implied: bool,
     key: RequestKey,
     digest: u64,
     /// That of its turn.
@@ -122,7 +125,7 @@ impl BorrowedGrain<'_> {
     ) -> (Outcome, Fault) {
         let retry = Retry::of(&call.context).map(Arc::new);
         let may_be_stored_by_caller = retry.is_some();
-        let request = match self.request_of(&call, &retry) {
+        let request = match self.request_of(&call, cause, &retry) {
             Ok(request) => request,
             Err(why) => return (fail(why), Fault::Own),
         };
@@ -165,7 +168,9 @@ impl BorrowedGrain<'_> {
             if self.lent.is_broken() {
                 return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
             }
-            if let Some(request) = request.filter(|_| !is_lost) {
+            if let Some(request) = request.filter(|_| !is_lost)
+                && (!request.is_implied || (!has_failed && self.may_commit_changes()))
+            {
                 let is_void = has_failed
                     && work.is_some_and(|work| {
                         refusal == OnRefusal::Undo || !(work.has_effects() || self.has_changed(undo))
@@ -178,20 +183,28 @@ impl BorrowedGrain<'_> {
         (turn.await, work.map_or(Fault::Own, |work| work.fault()))
     }
 
-    /// `None` unless the method is `#[once]`.
+    /// `None` if the call has no answer to store.
     fn request_of(
         &self,
         call: &Envelope,
+        cause: Cause,
         retry: &Option<Arc<Retry>>,
     ) -> Result<Option<Box<Request>>, ErrorKind> {
         let resident = &self.active.resident;
-        let Some((name, marks)) = resident.method(call.method).filter(|(_, marks)| marks.once.is_some())
-        else {
+        let Some((name, marks)) = resident.method(call.method) else { return Ok(None) };
+        let (is_transaction, is_implied) = (marks.transaction.is_some(), marks.once.is_none());
+        let fingerprint = if !is_implied {
+            let fingerprint = panic_as_error(|| Ok(resident.fingerprint(call.method, call.args.clone())));
+            fingerprint.map_err(|_| ErrorKind::BadArgument { why: "reading it panicked".into() })??
+        } else if is_transaction
+            && cause == Cause::Call
+            && retry.as_deref().is_some_and(Retry::keeps_its_id)
+            && !resident.is_idempotent(call.method)
+        {
+            Fingerprint { id: None, digest: ids::digest_in_any_order(&call.args) }
+        } else {
             return Ok(None);
         };
-        let fingerprint = panic_as_error(|| Ok(resident.fingerprint(call.method, call.args.clone())));
-        let fingerprint =
-            fingerprint.map_err(|_| ErrorKind::BadArgument { why: "reading it panicked".into() })??;
         let own = || Arc::new(Retry::default().by_position(resident.node().owners.has_old_nodes()));
         let retry = retry.clone().unwrap_or_else(own);
         let argument = fingerprint.id.as_ref().filter(|_| !retry.is_by_position);
@@ -206,10 +219,10 @@ impl BorrowedGrain<'_> {
         }
         let (key, player) =
             ((call.method.0, BASE64.encode(named)), Player::of(call).filter(|_| retry.work.is_none()));
-        let is_transaction = marks.transaction.is_some();
         Ok(Some(Box::new(Request {
             name,
             is_transaction,
+            is_implied,
             key,
             digest: fingerprint.digest,
             id,
@@ -236,6 +249,12 @@ impl BorrowedGrain<'_> {
             return Ok(None);
         }
         if record.digest != request.digest {
+            // A message becomes a dead letter. Other work would be refused until the answer expires.
+            if request.is_implied && retry.inbox.is_none() {
+                let grain = self.active.owner().grain();
+                tracing::warn!(%grain, method = name, "a retry has other arguments, so its transaction runs again");
+                return Ok(None);
+            }
             let why =
                 format!("`{name}` was called with this id and other arguments; give each request its own id");
             return Err(
@@ -281,6 +300,14 @@ impl BorrowedGrain<'_> {
         }
         self.requests().await?.insert(request.key, record).await?;
         self.forget_after(until_ms).await
+    }
+
+    /// Whether the running transaction may have changed this grain or another. It encodes nothing.
+    fn may_commit_changes(&mut self) -> bool {
+        let mut is_dirty = false;
+        self.lent.visit(&mut |field| is_dirty |= field.dirty());
+        let commits = &self.active.commits;
+        is_dirty || commits.has_sent() || commits.scope().is_some_and(|scope| scope.has_changed_others())
     }
 
     fn has_changed(&mut self, undo: &Undo) -> bool {

@@ -9,7 +9,7 @@ use std::{
 
 use millet_core::{GrainId, GrainType, Key, MethodId, RequestId, hash::grain_hash, limits};
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 /// The callees that one turn counts apart. Only a reference that is kept beyond its turn reaches more.
 const CALLEES: usize = 4 * limits::TARGETS;
@@ -39,6 +39,20 @@ pub fn of_position(turn: RequestId, caller: &GrainId, position: u32) -> RequestI
     bytes[16..24].copy_from_slice(&grain_hash(caller).to_le_bytes());
     bytes[24..].copy_from_slice(&position.to_le_bytes());
     RequestId(xxh3_128(&bytes))
+}
+
+/// The id of a `joined` or `left` call for the session with this number and device class.
+pub fn of_session(grain: &GrainId, method: MethodId, session: u64, class: Option<&str>) -> RequestId {
+    let name = format!("millet.session {session} {}", class.unwrap_or_default());
+    of_argument(grain, method, name.as_bytes())
+}
+
+/// A digest of encoded arguments whose type is not known. It hashes how often each byte occurs, because a hashed map or set
+/// has another order in each try. So it cannot tell arguments apart that have the same bytes in another order.
+pub fn digest_in_any_order(args: &[u8]) -> u64 {
+    let mut counts = [0u32; 256];
+    args.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
+    xxh3_64(counts.map(u32::to_le_bytes).as_flattened())
 }
 
 /// A grain and one of its methods.

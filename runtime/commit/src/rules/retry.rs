@@ -41,6 +41,12 @@ impl Retry {
         Self { reruns_refusals, ..self }
     }
 
+    /// Whether the call is known to have its id for retries. A node also marks calls that only may belong to work of
+    /// 0.1.1.
+    pub(crate) fn keeps_its_id(&self) -> bool {
+        self.work.is_some() || !self.is_by_position
+    }
+
     /// Its entry of a request context.
     pub fn entry(&self) -> (String, String) {
         let flags = [(self.is_by_position, 'p'), (self.has_failed_before, 'f'), (self.reruns_refusals, 'r')];

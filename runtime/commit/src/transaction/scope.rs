@@ -127,6 +127,11 @@ impl Scope {
         )))))
     }
 
+    /// Whether one of the turn's calls has changed or sent anything.
+    pub(crate) fn has_changed_others(&self) -> bool {
+        self.members.lock().has_changed
+    }
+
     /// Leaves a change of the grain's memory to the commit, because an abort could not roll it back.
     pub fn on_commit(&self, effect: Box<dyn FnOnce() + Send>) {
         self.active.state().on_commit.push(effect);
