@@ -118,3 +118,29 @@ async fn messages_for_tomorrow_leave_room_for_those_of_today() {
     pass(SECOND).await;
     assert_eq!(stage.log(2).await, [1, 2]);
 }
+
+/// Shows G9.
+#[tokio::test(start_paused = true)]
+async fn t16_a_message_that_has_timed_out_gets_more_time() {
+    let slow = |seconds: u64| vec![CallSlowly(9, vec![WaitMs(seconds * 1000), Add(5)]), Add(1)];
+    for (message, run_count) in [
+        (Post(2, slow(11)), 2),
+        (Post(2, slow(45)), 4),
+        (Post(2, vec![WaitMs(11_000), Call(9, vec![Add(5)]), Add(1)]), 1),
+        (PostAtomic(2, vec![WaitMs(11_000), Join(9, vec![Add(5)]), Add(1)]), 1),
+    ] {
+        let stage = Stage::start().await;
+        stage.run(1, vec![message.clone()]).await;
+        pass(400 * SECOND).await;
+        assert_eq!(stage.log(2).await, [1], "{message:?}");
+        assert!((1..=run_count).contains(&stage.log(9).await.len()), "{message:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn t16_a_timeout_that_repeats_uses_tries() {
+    let stage = Stage::with(|options| options.message_tries(2)).await;
+    stage.run(1, vec![Post(2, vec![Call(9, vec![WaitMs(10_100), Add(5)])])]).await;
+    pass(150 * SECOND).await;
+    assert_eq!((stage.parked(2).await.len(), stage.log(9).await.len()), (1, 5));
+}

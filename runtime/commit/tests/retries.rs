@@ -135,8 +135,8 @@ async fn g11_a_refusal_within_a_committed_transaction_is_stored() {
 #[tokio::test(start_paused = true)]
 async fn t16_a_message_that_is_too_slow_for_its_calls_uses_its_tries() {
     let stage = Stage::with(|options| options.message_tries(2)).await;
-    stage.run(1, vec![Post(2, vec![WaitMs(11_000), pay(3)])]).await;
-    pass(25 * SECOND).await;
+    stage.run(1, vec![Post(2, vec![WaitMs(21_000), pay(3)])]).await;
+    pass(45 * SECOND).await;
     assert_eq!(stage.parked(2).await.len(), 1);
 }
 

@@ -37,6 +37,8 @@ pub enum Step {
     /// As `Join`, and drops the call.
     Abandon(u64, Vec<Step>),
     Call(u64, Vec<Step>),
+    /// As `Call`, with a minute's time.
+    CallSlowly(u64, Vec<Step>),
     Tell(u64, Vec<Step>),
     Post(u64, Vec<Step>),
     PostAtomic(u64, Vec<Step>),
@@ -269,6 +271,9 @@ impl Script {
             }
             Step::Abandon(key, steps) => _ = other(key).atomic(steps).now_or_never(),
             Step::Call(key, steps) => _ = other(key).plain(steps).await?,
+            Step::CallSlowly(key, steps) => {
+                _ = ctx.get_with_deadline::<ScriptService>(key, 60 * SECOND).plain(steps).await?
+            }
             Step::Tell(key, steps) => _ = other(key).tell::<script::Plain>(script::PlainArgs { steps }),
             Step::Post(key, steps) => ctx.send::<ScriptService>(key).plain(steps)?,
             Step::PostAtomic(key, steps) => ctx.send::<ScriptService>(key).atomic(steps)?,

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, CallError, Envelope, ErrorKind, Outcome, PlatformError, Ran, limits, sabotage,
+    AppError, CallError, Envelope, ErrorKind, Outcome, PlatformError, Ran, sabotage,
     store::{MessageId, Outgoing, StoreError},
 };
 use parking_lot::Mutex;
@@ -101,8 +101,8 @@ impl Active {
         Ok(())
     }
 
-    fn call_of(&self, Next { entry, step, .. }: &Next) -> Envelope {
-        let deadline = self.owner().now().after(limits::DEFAULT_DEADLINE);
+    fn call_of(&self, Next { entry, step, within, .. }: &Next) -> Envelope {
+        let deadline = self.owner().now().after(*within);
         let may_have_failed = *step == Step::Retry || self.state().deaths.has(entry.id);
         self.note_sender(&entry.message);
         entry.message.to_call(&self.owner().grain(), may_have_failed, deadline)

@@ -20,7 +20,8 @@
 //!   because a cursor would skip a row whose commit was slow (T10).
 //! - A turn that fails is rolled back and retried with backoff. It blocks only its own sender's later messages. After its
 //!   last try the message is *parked*: it becomes a dead letter, which an operator retries or drops (`orders.rs`, T12).
-//! - An outage or a full inbox delays a message, and uses none of its tries (T16).
+//! - An outage or a full inbox delays a message, and uses none of its tries (T16). A try that times out gives the next
+//!   more time. Once that is a minute, timeouts use tries.
 
 mod batch;
 mod counting;

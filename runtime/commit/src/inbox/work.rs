@@ -1,6 +1,9 @@
 //! The state of one pass: picks the next message that this build can run, and records failures for the next pass.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use millet_core::{
     MethodId,
@@ -38,6 +41,8 @@ pub(super) struct Next {
     pub(super) entry: Entry,
     pub(super) step: Step,
     pub(super) is_transaction: bool,
+    /// The time that its calls have in all.
+    pub(super) within: Duration,
     /// The wall time and the node's count of deaths when its try began.
     began: (u64, u64),
 }
@@ -151,7 +156,8 @@ impl Work {
                 let is_transaction = entry.needs(&step) == Needs::Grain
                     && method.is_some_and(|(_, marks)| marks.transaction.is_some());
                 self.has_tried = true;
-                return Some(Next { entry, step, is_transaction, began: moment(active) });
+                let within = self.pass.time_for(entry.id);
+                return Some(Next { entry, step, is_transaction, within, began: moment(active) });
             }
         }
     }

@@ -6,9 +6,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
+    time::Duration,
 };
 
-use millet_core::{GrainId, error::beginning, sabotage, store::MessageId, wait::Backoff};
+use millet_core::{GrainId, error::beginning, limits, sabotage, store::MessageId, wait::Backoff};
 
 use super::{
     deaths::{self, Count},
@@ -26,6 +27,10 @@ const SHORT_PAUSE_MS: u64 = 100;
 const DELAY: Backoff = Backoff::from_millis(250, 10_000);
 /// After so many tries with an unclear end, a quarter of an hour or more, further ones count as the message's own.
 const UNCLEAR_TRIES: u32 = 100;
+/// The time that a message's calls have in all. It doubles after each timeout, so that a slow step succeeds at last.
+const CALL_TIME: Backoff = Backoff::new(limits::DEFAULT_DEADLINE, limits::MAX_DEADLINE);
+/// A try that fails after this long has timed out. A transaction ends a little before its deadline.
+const TIMEOUT: Duration = limits::DEFAULT_DEADLINE.saturating_sub(Duration::from_secs(1));
 /// A try that takes this long counts as slow: it keeps other work from the grain.
 const SLOW_MS: u64 = 1000;
 /// Messages that were under way in the same deaths pause for such a time, each for another. So they neither wait for the
@@ -51,6 +56,7 @@ struct Failure {
     own_count: u32,
     delay_count: u32,
     unclear_count: u32,
+    timeout_count: u32,
     deaths: u32,
     /// The node's count of deaths at the start of the last try, if its end was unclear.
     lost_at: Option<u64>,
@@ -178,6 +184,11 @@ impl Pass {
         }
     }
 
+    /// The time that the calls of the message's next try have in all.
+    pub fn time_for(&self, id: MessageId) -> Duration {
+        self.failures.messages.get(&id).map_or(limits::DEFAULT_DEADLINE, Failure::call_time)
+    }
+
     /// What must be stored before the message runs, if anything (T17). With any deaths, it runs alone.
     pub fn count(&self, id: MessageId, is_suspect: bool) -> Option<Count> {
         sabotage!(T17, return None);
@@ -205,11 +216,12 @@ impl Pass {
         let busy_ms: u64 = messages.values().map(|failure| failure.took_ms).sum();
         let failure = messages.entry(id).or_default();
         let spread_ms = failure.count_deaths(fault, failed);
-        let pause_ms =
-            match fault == Fault::Own || (fault == Fault::Unclear && failure.unclear_count > UNCLEAR_TRIES) {
-                true => failure.use_try(tries, has_waited, &failed.why),
-                false => failure.delay(now_ms.saturating_sub(began_ms), busy_ms),
-            };
+        let is_too_slow = failure.count_timeout(fault, failed);
+        let is_too_unclear = fault == Fault::Unclear && failure.unclear_count > UNCLEAR_TRIES;
+        let pause_ms = match fault == Fault::Own || is_too_slow || is_too_unclear {
+            true => failure.use_try(tries, has_waited, &failed.why),
+            false => failure.delay(now_ms.saturating_sub(began_ms), busy_ms),
+        };
         failure.next_ms = now_ms + pause_ms + spread_ms;
         let Failure { next_ms, delay_count, .. } = *failure;
         self.wait(id, from, next_ms);
@@ -281,6 +293,22 @@ impl Failure {
         let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
         self.deaths += u32::from(earlier < *after);
         if earlier < *after && !self.is_poison() { spread_ms(*jitter) } else { 0 }
+    }
+
+    fn call_time(&self) -> Duration {
+        CALL_TIME.after(self.timeout_count)
+    }
+
+    /// Returns whether the try has timed out although it had the longest time. A wait for a busy grain is no timeout, nor
+    /// is one for a node that has died.
+    fn count_timeout(&mut self, fault: Fault, Failed { times_ms, deaths, .. }: &Failed) -> bool {
+        let took_ms = times_ms.1.saturating_sub(times_ms.0);
+        if fault == Fault::Blocked || deaths.0 < deaths.1 || took_ms < millis(TIMEOUT) {
+            return false;
+        }
+        let had_longest = self.call_time() >= limits::MAX_DEADLINE;
+        self.timeout_count = self.timeout_count.saturating_add(1);
+        had_longest
     }
 
     /// Returns the pause.

@@ -68,6 +68,20 @@ fn t16_only_own_failures_use_tries_and_unclear_ones_in_the_end() {
 }
 
 #[test]
+fn t16_timeouts_double_a_messages_time_and_then_use_its_tries() {
+    let mut inbox = Inbox::default();
+    let (timeout, died) = ((Unclear, 9000, (1, 1)), (Unclear, 9000, (0, 1)));
+    let others = [(Blocked, 9000, (0, 0)), (Unclear, 8999, (0, 0)), died];
+    let tries = others.into_iter().chain([timeout; 5]).map(|(fault, took_ms, deaths)| {
+        inbox.fail(1, fault, took_ms, deaths);
+        inbox.pass().time_for(id(1)).as_secs()
+    });
+    assert_eq!(Vec::from_iter(tries), [10, 10, 10, 20, 40, 60, 60, 60]);
+    inbox.fail(1, Unclear, 9000, (1, 1));
+    assert_eq!(inbox.pass().step(id(1), &grain(1)), Step::Park("no".into()));
+}
+
+#[test]
 fn slow_delayed_messages_leave_the_grain_to_others() {
     let mut inbox = Inbox::default();
     let tries = [(1, 1000), (2, 3000), (1, 1000), (1, 999)];
