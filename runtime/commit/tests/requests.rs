@@ -248,3 +248,14 @@ async fn g11_an_error_after_a_compensated_failure_stays() {
         assert_eq!([stage.log(3).await, stage.log(9).await], [vec![5], vec![]]);
     }
 }
+
+/// Callers by JSON can read such an answer, so it is not refused.
+#[tokio::test(start_paused = true)]
+async fn g11_an_answer_that_its_type_cannot_read_is_reported_from_the_first_call_and_takes_effect_once() {
+    let stage = Stage::start().await;
+    let host = stage.cluster.node(stage.host_of(1).await);
+    for caller in [host, stage.node()] {
+        assert_error(caller.get::<ScriptService>(1).sparse(1).await, "Unknown", "field items is missing");
+    }
+    assert_eq!(stage.stored::<u32>(1, "behind").await, 1);
+}

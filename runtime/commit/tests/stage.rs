@@ -108,6 +108,13 @@ pub fn outside<T>(see: impl FnOnce(&mut Outside) -> T) -> T {
     OUTSIDE.with_borrow_mut(see)
 }
 
+/// Serde cannot read it back while the list is empty.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Sparse {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    items: Vec<u32>,
+}
+
 type Aliased = Result<(), String>;
 
 pub struct Script {
@@ -194,6 +201,12 @@ impl Script {
     #[once]
     async fn pay(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
         self.plain(ctx, steps).await
+    }
+
+    #[once(_id)]
+    async fn sparse(&mut self, _: &Ctx<Self>, _id: u32) -> Sparse {
+        *self.behind += 1;
+        Sparse { items: Vec::new() }
     }
 
     #[once(_id)]
