@@ -47,7 +47,7 @@ pub enum Rule {
     Parking,
     /// T15: no build runs a call without an argument that its sender has given.
     Version,
-    /// G11, T14: a request takes effect once, however its callers are retried.
+    /// G11, T14: a request or a transaction takes effect once, however its callers are retried.
     Once,
     /// R14, T14: effect keys are equal exactly if their requests are.
     EffectKey,

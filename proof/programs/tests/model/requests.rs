@@ -6,8 +6,8 @@ use millet::CallError;
 
 use super::{Fate, Model, Rule, Verdict, violated};
 use crate::{
-    history::{ActId, End, Value},
-    program::{Step, Via},
+    history::{ActId, End, TurnId, Value},
+    program::{Deploy, Step, Via},
 };
 
 /// A request as the program's author means it. The model never computes Millet's ids.
@@ -42,7 +42,7 @@ impl Model<'_> {
             let has_effect =
                 self.fate(id) == Some(Fate::Stored) && (turn.end == End::Ok || self.has_added(id));
             if has_effect
-                && turn.script.method.is_once()
+                && (turn.script.method.is_once() || self.commits_once(id))
                 && let Some(request) = self.identity(turn.cause)
                 && let Some(first) = done.insert(request.clone(), id)
             {
@@ -55,13 +55,20 @@ impl Model<'_> {
         Ok(())
     }
 
+    /// A transaction that has changed something is not repeated by a retry. Another build gives it other arguments.
+    fn commits_once(&self, turn: TurnId) -> bool {
+        let is_first = self.history.in_transaction(turn) && self.history.joined(turn).is_none();
+        is_first && self.has_added(turn) && self.case.deploy == Deploy::OneBuild
+    }
+
     /// So two intended equal calls count twice.
     pub(super) fn answers_belong_to_their_request(&self) -> Verdict {
         for (id, act) in self.history.acts.iter().enumerate() {
             let Some(callee) = act.callee() else { continue };
             let Some(Ok(Value::AnswerOf(turn)) | Err(CallError::App(turn))) = act.result else { continue };
             let cause = self.history.turns[turn].cause;
-            let is_repeat = callee.method.is_once() && self.identity(cause) == self.identity(id);
+            let keeps_answers = callee.method.is_once() || callee.method.is_transaction();
+            let is_repeat = keeps_answers && self.identity(cause) == self.identity(id);
             if cause != id && !is_repeat {
                 return violated(
                     Rule::Once,
@@ -78,11 +85,12 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// Also if that is the method's own `Err`, unless a failed send has kept it from being stored.
+    /// Also if that is the method's own `Err`, unless a failed call or send has kept it from being stored.
     pub(super) fn repeats_get_the_first_answer(&self) -> Verdict {
         let mut answers = BTreeMap::new();
         for (id, act) in self.history.acts.iter().enumerate().filter(|(_, act)| act.turn.is_none()) {
             if let Some(Ok(Value::AnswerOf(turn)) | Err(CallError::App(turn))) = act.result
+                && (act.value().is_some() || !self.may_be_no_answer(turn))
                 && !self.has_failed(turn, |act| act.step.is_send())
                 && *answers.entry(self.identity(id)).or_insert(turn) != turn
             {

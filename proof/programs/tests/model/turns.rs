@@ -45,6 +45,9 @@ impl Model<'_> {
             _ if turn.via.is_message() => "it returned Err for a message (T12)",
             _ if turn.script.method.is_once() && is_repeated => "its #[once] reminder is repeated on errors",
             End::PlatformError(_) if turn.script.method.is_once() => "#[once] stores no platform error",
+            _ if turn.script.method.is_once() && self.has_ended_with_a_failure(id) => {
+                "#[once] stores no platform error, whatever wraps it"
+            }
             _ if self.has_failed(id, |act| act.step.is_send()) => {
                 return Some((Rule::FailedSend, "it returned Err after a failed send"));
             }
@@ -68,7 +71,9 @@ impl Model<'_> {
                 Some(Ok(Value::AnswerOf(turn))) => {
                     self.claim(*turn, Fate::Stored, Rule::Answer, "its caller heard Ok")?
                 }
-                Some(Err(CallError::App(turn))) if self.why_lost(*turn).is_none() => {
+                Some(Err(CallError::App(turn)))
+                    if self.why_lost(*turn).is_none() && !self.may_be_no_answer(*turn) =>
+                {
                     self.claim(
                         *turn,
                         Fate::Stored,
@@ -150,6 +155,15 @@ impl Model<'_> {
     pub(super) fn is_spared_and_never_panics(&self, grain: usize) -> bool {
         self.case.spares(self.program)
             && self.history.turns.iter().all(|turn| turn.script.grain != grain || turn.end != End::Panic)
+    }
+
+    /// Whether the error of a `#[once]` turn follows a failure of the platform. It is stored only after a further effect.
+    pub(super) fn may_be_no_answer(&self, turn: TurnId) -> bool {
+        self.history.turns[turn].script.method.is_once() && self.has_failed(turn, |_| true)
+    }
+
+    fn has_ended_with_a_failure(&self, turn: TurnId) -> bool {
+        matches!(self.history.acts_of(turn).last().and_then(Act::error), Some(CallError::Platform(_)))
     }
 
     /// Whether the turn has added an entry or a message.
