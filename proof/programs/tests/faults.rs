@@ -125,6 +125,13 @@ impl Faults {
         self.plan.is_empty()
     }
 
+    /// Ends all traps. A held write of a crashed node arrives now, and is stored unless its grain has started again.
+    pub fn release(&mut self) {
+        self.counts = self.counts();
+        self.armed.clear();
+        self.lasting.clear();
+    }
+
     /// The faults that have struck.
     pub fn counts(&self) -> Counts {
         let mut counts = self.counts.clone();

@@ -77,6 +77,11 @@ async fn run_in_cluster(case: &Case, postgres: Option<&str>) -> Outcome {
     }
     callers.extend(jobs::start(&cluster, &programs));
     settle(&mut cluster, &mut faults, &programs, &callers).await;
+    if case.has_history && programs.iter().all(|running| running.history.lock().unfinished.is_none()) {
+        // A restore must meet no trap, and no late write may arrive after the store was read.
+        faults.release();
+        settle(&mut cluster, &mut faults, &programs, &callers).await;
+    }
 
     let store = cluster.store();
     let mut histories = join_all(programs.iter().map(|running| read_back(&*store, running))).await;
