@@ -13,6 +13,7 @@
 //! settles what everything is called, `code` has it written, `packages` puts it where it is included from.
 //! `opened` keeps the text of the files, which `refusal` quotes.
 
+mod advice;
 mod code;
 mod comments;
 mod names;
