@@ -1,11 +1,17 @@
 //! Transcodes without a type: passes each value of a deserializer on to a serializer.
 
-use std::{cell::Cell, fmt};
+use std::{
+    cell::{Cell, RefCell},
+    fmt::{self, Display},
+};
 
 use serde::{
     de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor},
     ser::{Error as _, Serialize, SerializeMap, SerializeSeq, Serializer},
 };
+
+/// How often the text of an error may grow on its way out. That is about five levels of a value.
+const RETELLINGS: usize = 10;
 
 /// Serializes the value that a deserializer holds. A second use is an error.
 pub struct Copy<D>(Cell<Option<D>>);
@@ -19,12 +25,55 @@ impl<D> Copy<D> {
 
 impl<'de, D: Deserializer<'de>> Serialize for Copy<D> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let from = self.0.take().ok_or_else(|| S::Error::custom("it was copied before"))?;
-        from.deserialize_any(To(to)).map_err(S::Error::custom)
+        let failure = Failure::default();
+        Inner { from: Cell::new(self.0.take()), failure: &failure }.serialize(to)
     }
 }
 
-struct To<S>(S);
+/// serde hands an error from reader to writer and back as text, at every level, and each level adds its place to it.
+/// This ends that growth, so that the cause is not lost behind a thousand steps.
+#[derive(Default)]
+struct Failure {
+    retellings: Cell<usize>,
+    text: RefCell<String>,
+}
+
+impl Failure {
+    #[cold]
+    fn retell(&self, error: &dyn Display) -> String {
+        let count = self.retellings.replace(self.retellings.get() + 1);
+        if count <= RETELLINGS {
+            self.text.replace(if count < RETELLINGS { error.to_string() } else { format!("… {error}") });
+        }
+        self.text.borrow().clone()
+    }
+
+    fn for_reader<E: serde::de::Error>(&self, error: impl Display) -> E {
+        E::custom(self.retell(&error))
+    }
+}
+
+/// A value at any level of a copy.
+struct Inner<'a, D> {
+    from: Cell<Option<D>>,
+    failure: &'a Failure,
+}
+
+impl<'a, D> Inner<'a, D> {
+    fn new(from: D, failure: &'a Failure) -> Self {
+        Self { from: Cell::new(Some(from)), failure }
+    }
+}
+
+impl<'de, D: Deserializer<'de>> Serialize for Inner<'_, D> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let from = self.from.take().ok_or_else(|| S::Error::custom("it was copied before"))?;
+        from.deserialize_any(To(to, self.failure))
+            .map_err(|error| S::Error::custom(self.failure.retell(&error)))
+    }
+}
+
+struct To<'a, S>(S, &'a Failure);
 
 macro_rules! scalars {
     ($($visit:ident $of:ty => $serialize:ident;)*) => {$(
@@ -34,7 +83,7 @@ macro_rules! scalars {
     )*};
 }
 
-impl<'de, S: Serializer> Visitor<'de> for To<S> {
+impl<'de, S: Serializer> Visitor<'de> for To<'_, S> {
     type Value = S::Ok;
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("any value")
@@ -58,7 +107,7 @@ impl<'de, S: Serializer> Visitor<'de> for To<S> {
         self.0.serialize_none().map_err(E::custom)
     }
     fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<S::Ok, D::Error> {
-        self.0.serialize_some(&Copy::new(inner)).map_err(D::Error::custom)
+        self.0.serialize_some(&Inner::new(inner, self.1)).map_err(|error| self.1.for_reader(error))
     }
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<S::Ok, D::Error> {
         inner.deserialize_any(self)
@@ -66,28 +115,28 @@ impl<'de, S: Serializer> Visitor<'de> for To<S> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<S::Ok, A::Error> {
         let mut list = self.0.serialize_seq(items.size_hint()).map_err(A::Error::custom)?;
-        while items.next_element_seed(Item(&mut list))?.is_some() {}
+        while items.next_element_seed(Item(&mut list, self.1))?.is_some() {}
         list.end().map_err(A::Error::custom)
     }
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<S::Ok, A::Error> {
         let mut map = self.0.serialize_map(members.size_hint()).map_err(A::Error::custom)?;
-        while members.next_key_seed(Name(&mut map))?.is_some() {
-            members.next_value_seed(Member(&mut map))?;
+        while members.next_key_seed(Name(&mut map, self.1))?.is_some() {
+            members.next_value_seed(Member(&mut map, self.1))?;
         }
         map.end().map_err(A::Error::custom)
     }
 }
 
-struct Item<'a, S>(&'a mut S);
-struct Name<'a, S>(&'a mut S);
-struct Member<'a, S>(&'a mut S);
+struct Item<'a, S>(&'a mut S, &'a Failure);
+struct Name<'a, S>(&'a mut S, &'a Failure);
+struct Member<'a, S>(&'a mut S, &'a Failure);
 
 macro_rules! parts {
     ($($part:ident: $of:ident => $serialize:ident;)*) => {$(
         impl<'de, S: $of> DeserializeSeed<'de> for $part<'_, S> {
             type Value = ();
             fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-                self.0.$serialize(&Copy::new(from)).map_err(D::Error::custom)
+                self.0.$serialize(&Inner::new(from, self.1)).map_err(|error| self.1.for_reader(error))
             }
         }
     )*};
@@ -96,4 +145,20 @@ parts! {
     Item: SerializeSeq => serialize_element;
     Name: SerializeMap => serialize_key;
     Member: SerializeMap => serialize_value;
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::json::Any;
+
+    #[test]
+    fn the_cause_of_a_deep_failure_stays_near_the_start_of_its_text() {
+        let failure = |levels: usize| {
+            let json = r#"{"a":"#.repeat(levels) + "oops";
+            rmp_serde::to_vec(&Any(&json)).unwrap_err().to_string()
+        };
+        let (shallow, deep) = (failure(1), failure(100));
+        let cause = shallow.strip_prefix("field a: ").unwrap().split(" at ").next().unwrap();
+        assert!(deep.len() < 200 && deep.contains(cause), "{shallow}; {deep}");
+    }
 }

@@ -32,30 +32,8 @@ enum Step {
 
 enum Cause {
     Message(String),
-    /// The text of an error that has passed through serde, and whose path is long enough already.
-    Nested {
-        text: String,
-        is_shortened: bool,
-    },
-    Missing {
-        field: &'static str,
-        unread: Vec<String>,
-    },
-    Twice {
-        field: &'static str,
-    },
-}
-
-impl Cause {
-    /// A value that is copied without a type reports the error again at each level. serde passes only its text from one
-    /// level to the next, and that is read only here.
-    fn from_serde(text: String) -> Self {
-        let is_shortened = text.starts_with('…');
-        match is_shortened || (text.starts_with("field ") && text.matches(": field ").count() >= ENDS) {
-            true => Self::Nested { text, is_shortened },
-            false => Self::Message(text),
-        }
-    }
+    Missing { field: &'static str, unread: Vec<String> },
+    Twice { field: &'static str },
 }
 
 fn twice(field: &str) -> String {
@@ -110,7 +88,7 @@ impl Error {
     #[cold]
     pub(crate) fn read_back(mut self) -> Self {
         self.0.what = Cause::Message(match self.0.what {
-            Cause::Message(what) | Cause::Nested { text: what, .. } => {
+            Cause::Message(what) => {
                 format!("would not be read back: {what}")
             }
             Cause::Twice { field } => format!("would not be read back: {}", twice(field)),
@@ -130,7 +108,7 @@ impl Error {
     pub fn missing(&self) -> Option<Missing> {
         match &self.0.what {
             Cause::Missing { field, unread } => Some(Missing { field, unread: unread.clone() }),
-            Cause::Message(_) | Cause::Nested { .. } | Cause::Twice { .. } => None,
+            Cause::Message(_) | Cause::Twice { .. } => None,
         }
     }
 
@@ -166,8 +144,6 @@ impl Display for Error {
         match &self.0.what {
             Cause::Message(what) if path.is_empty() => f.write_str(what),
             Cause::Message(what) => write!(f, "field {path}: {what}"),
-            Cause::Nested { text, is_shortened } if *is_shortened || path.is_empty() => f.write_str(text),
-            Cause::Nested { text, .. } => write!(f, "… {text}"),
             Cause::Twice { field } if path.is_empty() => f.write_str(&twice(field)),
             Cause::Twice { field } => write!(f, "field {path}: {}", twice(field)),
             Cause::Missing { field, .. } if path.is_empty() => write!(f, "field {field} is missing"),
@@ -184,13 +160,13 @@ impl std::error::Error for Error {}
 
 impl ser::Error for Error {
     fn custom<T: Display>(what: T) -> Self {
-        Self::of(Cause::from_serde(what.to_string()))
+        Self::new(what.to_string())
     }
 }
 
 impl de::Error for Error {
     fn custom<T: Display>(what: T) -> Self {
-        Self::of(Cause::from_serde(what.to_string()))
+        Self::new(what.to_string())
     }
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
         crate::json::mismatch::record(&found, expected);
