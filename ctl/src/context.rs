@@ -20,6 +20,9 @@ use crate::{
     output::{Answer, Grid, col},
 };
 
+/// What a file must look like, for one that does not.
+const FORM: &str = "wants a text in `current`, and tables `[contexts.NAME]` with texts in `admin`, `endpoint`, `ca` or `token_file`";
+
 /// Names for the addresses of clusters.
 #[derive(Subcommand, Clone)]
 pub enum Command {
@@ -74,18 +77,15 @@ fn path() -> Option<PathBuf> {
     Some(config?.join("millet").join("config.toml"))
 }
 
-/// What is wrong where, without what stands there: somebody may have written a token into it.
-fn said(text: &str, e: &toml::de::Error) -> String {
-    let before = text.get(..e.span().map_or(0, |span| span.start)).unwrap_or("");
-    let what =
-        wanted_instead_of_quote(e).map_or_else(|| e.message().to_owned(), |wanted| format!("wants {wanted}"));
-    format!("line {}: {what}", before.matches('\n').count() + 1)
-}
-
-/// What was expected, if the error quotes the file. The crate `toml` gives only serde's text, which is read only here.
-fn wanted_instead_of_quote(e: &toml::de::Error) -> Option<&str> {
-    let (found, wanted) = e.message().split_once(", expected ")?;
-    found.contains(['"', '`']).then_some(wanted)
+/// Reads the file's text. An error says what is wrong where, but never what stands there: somebody may have written a
+/// token into it. serde's errors quote values and names, so only those of the syntax are passed on.
+fn parse(text: &str) -> Result<File, String> {
+    let said = |error: &toml::de::Error, what: &str| {
+        let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or("");
+        format!("line {}: {what}", before.matches('\n').count() + 1)
+    };
+    let document = toml::de::Deserializer::parse(text).map_err(|error| said(&error, error.message()))?;
+    File::deserialize(document).map_err(|error| said(&error, FORM))
 }
 
 impl File {
@@ -102,7 +102,7 @@ impl File {
         match input::read(&path, limits::TEXT_FILE_BYTES) {
             Ok(bytes) => {
                 let text = text::read(&bytes).map_err(|e| bad(format!("it {e}")))?;
-                toml::from_str(&text).map_err(|e| bad(said(&text, &e)))
+                parse(&text).map_err(bad)
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(e) => Err(bad(e.to_string())),
@@ -220,5 +220,23 @@ fn list(file: &File) -> Answer {
         answer.note("no contexts; add one: milletctl context add NAME HOST:PORT")
     } else {
         answer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_names_the_line_and_quotes_nothing() {
+        for (text, line) in [
+            ("contexts = \"s3cret\"", 1),
+            ("[contexts.live]\ns3cret = \"x\"", 2),
+            ("[contexts.live]\n\ntoken_file = s3cret", 3),
+        ] {
+            let said = parse(text).map(drop).unwrap_err();
+            assert!(said.starts_with(&format!("line {line}: ")) && !said.contains("s3cret"), "{said}");
+        }
+        assert_eq!(parse("current = \"live\"").unwrap().current.as_deref(), Some("live"));
     }
 }

@@ -54,7 +54,10 @@ use std::{
     time::Duration,
 };
 
-use clap::{CommandFactory as _, Parser as _, error::ErrorKind as Wrong};
+use clap::{
+    CommandFactory as _, Parser as _,
+    error::{ContextKind, ContextValue, ErrorKind as Wrong},
+};
 
 use cli::Cli;
 use exit::{Exit, Trouble};
@@ -172,18 +175,18 @@ fn misused(refused: &clap::Error) -> Exit {
         let _ = refused.print();
         return if is_check { Exit::NotFound } else { Exit::Usage };
     }
-    usage(&refused.to_string(), &args, is_check)
+    usage(refused, &args, is_check)
 }
 
 /// Three lines of the many that the parser would print, or the JSON object.
-fn usage(parser: &str, args: &[String], is_check: bool) -> Exit {
-    let what = parser.split("\n\n").next().unwrap_or_default();
-    let what = what.strip_prefix("error: ").unwrap_or(what);
+fn usage(refused: &clap::Error, args: &[String], is_check: bool) -> Exit {
+    // The first paragraph says what is wrong.
+    let all = refused.to_string();
+    let what = all.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
     let (typed, its_usage) = closest(args);
-    let line = |start: &str| parser.lines().find_map(|line| line.trim().strip_prefix(start).map(str::trim));
-    let usage = line("Usage:").unwrap_or(&its_usage);
+    let usage = refused.get(ContextKind::Usage).map_or(its_usage, |usage| first_usage(&usage.to_string()));
     let help = format!("{typed} --help");
-    let next = line("tip:").map_or_else(|| help.clone(), |tip| format!("{tip}; or {help}"));
+    let next = tip(refused).map_or_else(|| help.clone(), |tip| format!("{tip}; or {help}"));
     let is_json =
         |word: &str| matches!(word, "-ojson" | "-o=json" | "--output=json" | "-ojsonl" | "--output=jsonl");
     let is_pair = |pair: &[String]| {
@@ -212,8 +215,29 @@ fn closest(args: &[String]) -> (String, String) {
         command = command.find_subcommand(word).unwrap_or(command);
     }
     let name = command.get_bin_name().unwrap_or("milletctl").to_owned();
-    let usage = command.clone().render_usage().to_string();
-    (name, usage.trim_start_matches("Usage:").trim().to_owned())
+    (name, first_usage(&command.clone().render_usage().to_string()))
+}
+
+fn first_usage(rendered: &str) -> String {
+    rendered.trim_start_matches("Usage:").lines().next().unwrap_or_default().trim().to_owned()
+}
+
+/// The parser's first suggestion.
+fn tip(refused: &clap::Error) -> Option<String> {
+    let similar = |kind, noun: &str| match refused.get(kind)? {
+        ContextValue::Strings(names) if names.len() > 1 => {
+            Some(format!("some similar {noun}s exist: '{}'", names.join("', '")))
+        }
+        name => Some(format!("a similar {noun} exists: '{name}'")),
+    };
+    let other = || match refused.get(ContextKind::Suggested)? {
+        ContextValue::StyledStrs(tips) => Some(tips.first()?.to_string()),
+        _ => None,
+    };
+    similar(ContextKind::SuggestedSubcommand, "subcommand")
+        .or_else(|| similar(ContextKind::SuggestedArg, "argument"))
+        .or_else(|| similar(ContextKind::SuggestedValue, "value"))
+        .or_else(other)
 }
 
 #[cfg(test)]
