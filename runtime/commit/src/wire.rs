@@ -2,7 +2,7 @@
 //!
 //! The form is MessagePack with structs as arrays, and readers refuse a longer array. So a later build adds a request, not a
 //! field. Readers ignore what follows a value: there a joined call and its answer have the transaction's removed rows, and
-//! then what only builds with a queue know.
+//! then what only builds with a queue know. The answer ends with the fault of its abort.
 
 use bytes::Bytes;
 use millet_core::{
@@ -18,13 +18,16 @@ use crate::{
     fields::moved_rows::CarriedRows,
     rules::{
         Attempt, Verdict,
+        fault::Fault,
         lock::Access,
-        members::{Members, Standing},
+        members::{Abort, Members, Standing},
     },
 };
 
 /// The method of these requests.
 pub const METHOD: MethodId = MethodId::of("(commit)");
+/// The fault of an abort travels as its place in this list.
+const FAULTS: [Fault; 3] = [Fault::Own, Fault::Blocked, Fault::Unclear];
 
 /// What one node asks of another's grain.
 #[derive(Serialize, Deserialize)]
@@ -149,13 +152,23 @@ impl Answer {
             &mut bytes,
             &(Vec::from_iter(members.held.iter().map(|member| member.standing)), members.wanted),
         );
+        if let Some(Abort::Retryable(why) | Abort::Final(why)) = &members.abort {
+            append(&mut bytes, &FAULTS.iter().position(|fault| *fault == why.fault));
+        }
         (bytes.len() <= limits::MESSAGE_BYTES).then(|| bytes.into())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ErrorKind> {
-        let ((returned, members), rows, rest) = decode_with_rest::<_, (Vec<Standing>, Access)>(bytes)?;
-        let (standings, wanted) = rest.unwrap_or_default();
+        let mut reader = Reader::new(bytes);
+        let (returned, members) = reader.first()?;
+        let rows: Option<CarriedRows> = reader.following();
+        let (standings, wanted): (Vec<Standing>, Access) = reader.following().unwrap_or_default();
         let mut members = Members { wanted, ..members };
+        if let Some(Abort::Retryable(why) | Abort::Final(why)) = &mut members.abort
+            && let Some(fault) = reader.following().and_then(|number: usize| FAULTS.get(number))
+        {
+            why.fault = *fault;
+        }
         members.held.iter_mut().zip(standings).for_each(|(member, standing)| member.standing = standing);
         Ok(Self { returned, members, rows: rows.unwrap_or_default() })
     }
@@ -233,17 +246,55 @@ fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
     rmp_serde::encode::write(bytes, value).expect("plain data always encodes");
 }
 
+/// Reads a value, and then what follows it.
+struct Reader<'a>(rmp_serde::Deserializer<rmp_serde::decode::ReadRefReader<'a, [u8]>>);
+
+impl<'a> Reader<'a> {
+    fn new(bytes: &'a [u8]) -> Self {
+        let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
+        // Skipping an unknown field recurses, and a peer chooses how deep.
+        reader.set_max_depth(32);
+        Self(reader)
+    }
+
+    fn first<T: DeserializeOwned>(&mut self) -> Result<T, ErrorKind> {
+        T::deserialize(&mut self.0)
+            .map_err(|e| ErrorKind::BadArgument { why: format!("a call to a node: {e}") })
+    }
+
+    /// `None` where an older build has sent nothing more.
+    fn following<T: DeserializeOwned>(&mut self) -> Option<T> {
+        T::deserialize(&mut self.0).ok()
+    }
+}
+
 fn decode_with_rest<T: DeserializeOwned, R: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<CarriedRows>, Option<R>), ErrorKind> {
-    let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
-    // Skipping an unknown field recurses, and a peer chooses how deep.
-    reader.set_max_depth(32);
-    let value = T::deserialize(&mut reader)
-        .map_err(|e| ErrorKind::BadArgument { why: format!("a call to a node: {e}") })?;
-    Ok((value, CarriedRows::deserialize(&mut reader).ok(), R::deserialize(&mut reader).ok()))
+    let mut reader = Reader::new(bytes);
+    Ok((reader.first()?, reader.following(), reader.following()))
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ErrorKind> {
     millet_directory::NodeCall::decode(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rules::fault::AbortReason;
+
+    #[test]
+    fn t16_only_the_abort_of_a_released_node_is_judged_by_its_text() {
+        let fault =
+            |bytes: &[u8]| Fault::of_error(&Answer::decode(bytes).unwrap().members.abort.unwrap().error());
+        for stated in FAULTS {
+            let mut why = AbortReason::blocked("closed");
+            why.fault = stated;
+            let members = Members::aborted(Abort::Final(why));
+            let answer = Answer { returned: None, members, rows: CarriedRows::default() };
+            assert_eq!(fault(&answer.encode().unwrap()), stated);
+            assert_eq!(fault(&encode(&(&answer.returned, &answer.members))), Fault::Blocked);
+        }
+    }
 }

@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 
 /// Why an attempt of a transaction aborts: a text for people, and the fault.
 ///
-/// Released nodes read it as one string and refuse anything else. So between nodes the fault is the text's ending, which
-/// is parsed once, on arrival.
+/// Released nodes read it as one string, with the fault as its ending. So that is its serialized form, and the fault
+/// itself follows the answer that holds it. The ending decides only in the answer of a released node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct AbortReason {
-    fault: Fault,
+    pub(crate) fault: Fault,
     text: String,
 }
 
 impl AbortReason {
-    /// Adds the fault's ending to the text. `Own` needs one only if the text happens to end like another fault's.
+    /// Adds the fault's ending to the text, unless a released node takes the text for that fault as it is.
     pub fn new(fault: Fault, text: String) -> Self {
         let is_plain = fault == Fault::Own && released::fault(&text).is_none();
         Self { fault, text: if is_plain { text } else { fault.named_in(text) } }
