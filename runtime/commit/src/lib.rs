@@ -60,7 +60,7 @@ pub mod watch;
 pub mod wire;
 
 pub use active::{
-    Active,
+    Active, Origin,
     queue::CommitQueue,
     resident::{Neighbours, Resident, Settings},
 };

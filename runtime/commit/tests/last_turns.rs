@@ -63,6 +63,18 @@ impl Reloader {
         ctx.timer(SECOND, None, |grain, ctx| Box::pin(async move { _ = grain.count(ctx, true).await }));
     }
 
+    /// Sets two timers for one moment. The second ends the activation while the first one's call waits for the grain.
+    async fn end_between_timers(&mut self, ctx: &Ctx<Self>, is_atomic: bool) -> Result<(), PlatformError> {
+        use reloader::{Count, CountArgs, CountAtomically, CountAtomicallyArgs, CountOnce, CountOnceArgs};
+        match is_atomic {
+            true => {
+                ctx.method_timer::<CountAtomically>("a", CountAtomicallyArgs { ends: false }, SECOND, None)?
+            }
+            false => ctx.method_timer::<CountOnce>("a", CountOnceArgs { ends: false }, SECOND, None)?,
+        };
+        ctx.method_timer::<Count>("b", CountArgs { ends: true }, SECOND, None).map(drop)
+    }
+
     async fn end_by_send(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         ctx.send::<Reloader>(ctx.int_key()).count(true)?;
         ctx.send_after::<Reloader>(ctx.int_key(), SECOND).count(false)
@@ -109,6 +121,17 @@ async fn a_timer_or_a_message_is_saved_before_the_end() {
     grain.end_by_send().await.expect("the messages are stored");
     pass(5 * SECOND).await;
     assert_eq!(grain.count(false).await, Ok((5, 2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timer_of_a_request_or_a_transaction_ends_with_its_activation() {
+    let cluster = start().await;
+    for (key, is_atomic) in [(3, false), (4, true)] {
+        let grain = cluster.get::<Reloader>(key);
+        grain.end_between_timers(is_atomic).await.expect("the timers are set");
+        pass(5 * SECOND).await;
+        assert_eq!(grain.count(false).await, Ok((2, 1)));
+    }
 }
 
 #[tokio::test(start_paused = true)]

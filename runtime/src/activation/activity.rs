@@ -170,7 +170,7 @@ impl Activation {
     }
 
     /// Whether the current turn serves a message, not a timer or continuation.
-    pub(super) fn is_called(&self) -> bool {
+    pub(crate) fn is_called(&self) -> bool {
         self.turn.load(Ordering::Acquire) >> 32 != 0
     }
 

@@ -118,6 +118,9 @@ impl Resident for Activation {
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind> {
         (self.host.grain.service.fingerprint)(method, args)
     }
+    fn do_timers_move(&self) -> bool {
+        self.flags.has(Flag::TimersMove)
+    }
     fn lend(self: Arc<Self>) {
         self.push_system(System::Lend);
     }

@@ -25,6 +25,8 @@ pub(crate) enum Flag {
     Commits = 128,
     /// The grain asked to end after the turn that runs. No new reader joins.
     EndAfterTurn = 256,
+    /// It ends in a migration that takes its method timers along.
+    TimersMove = 512,
 }
 
 #[derive(Default)]

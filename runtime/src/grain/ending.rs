@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::fields::Owner as _;
-use millet_commit::{Cause, Commits};
+use millet_commit::{Cause, Commits, Origin};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, PlatformError,
     Sender, causes::Causes, passed,
@@ -233,11 +233,13 @@ impl AnyCtx {
             one_way: false,
             context,
         };
-        let outcome = self.act.active().take_over_from(
-            call,
-            self.act.host.grain.service.marks_of(method),
-            is_routed && !one_way,
-        );
+        let origin = match (self.act.is_called(), is_routed && !one_way) {
+            (false, _) => Origin::Timer,
+            (true, true) => Origin::Routed,
+            (true, false) => Origin::Local,
+        };
+        let marks = self.act.host.grain.service.marks_of(method);
+        let outcome = self.act.active().take_over_from(call, marks, origin);
         let (act, timer, hooked) = (self.act.clone(), self.stopwatch(method), self.hooked().cloned());
         let answer = outcome.map(move |outcome| {
             timer(&act);
@@ -248,6 +250,7 @@ impl AnyCtx {
                 act.host.meter.note_error(&act.key, method, &|| error.to_string());
             }
             match outcome {
+                Err(CallError::Platform(error)) if origin == Origin::Timer && error.kind().is_followed() => {}
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
                 outcome => reply.to.send_encoded(outcome.map_err(|error| error.at(&act.id()))),
             }

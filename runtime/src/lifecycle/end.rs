@@ -68,6 +68,9 @@ pub(crate) async fn activation_failed(act: &Arc<Activation>, mut kind: ErrorKind
 
 /// Ends an activation that had started.
 pub(crate) async fn deactivate(act: &Arc<Activation>, mut g: Box<dyn AnyGrain>, reason: EndReason) {
+    if act.host.grain.migrates && reason == EndReason::Migrated {
+        act.flags.set(Flag::TimersMove);
+    }
     act.go(Event::Ending);
     // Whatever ends it, the turns that were staged before get their commit and their answers.
     let reason = match save_policy::wait_for_staged(&**act).await {

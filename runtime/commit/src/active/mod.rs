@@ -19,6 +19,20 @@ pub struct Active {
     pub(crate) commits: Arc<Commits>,
 }
 
+/// Where the call of a marked method comes from. That decides what becomes of it if its activation ends before it has run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Origin {
+    /// A caller on this node, or a tell. The call follows its grain.
+    Local,
+    /// A caller that waits on another node. If this node is leaving, that caller follows the grain, since this node may be
+    /// gone before the answer (G3).
+    Routed,
+    /// A method timer. The call follows only where timers do: otherwise the next activation sets the timer again, and
+    /// the method would run twice.
+    Timer,
+}
+
 impl Active {
     /// Joins the two.
     pub fn new(resident: Arc<dyn Resident>, commits: Arc<Commits>) -> Self {
@@ -44,17 +58,11 @@ impl Active {
     /// Takes over the call of a marked method. It is in line for the grain when this returns, ahead of the mailbox. The
     /// future must run to its end. If the activation ends first, the call follows its grain.
     pub fn take_over(self, call: Envelope, marks: Marks) -> BoxFuture<'static, Outcome> {
-        self.take_over_from(call, marks, false)
+        self.take_over_from(call, marks, Origin::Local)
     }
 
-    /// As [`take_over`](Self::take_over). If the call `is_routed` and this node is leaving, the caller follows the
-    /// grain: the node may be gone before the answer (G3).
-    pub fn take_over_from(
-        self,
-        call: Envelope,
-        marks: Marks,
-        is_routed: bool,
-    ) -> BoxFuture<'static, Outcome> {
+    /// As [`take_over`](Self::take_over), but `origin` decides who follows the grain.
+    pub fn take_over_from(self, call: Envelope, marks: Marks, origin: Origin) -> BoxFuture<'static, Outcome> {
         let limit = self.resident.settings().waiting_calls;
         let mut state = self.state();
         if state.open_calls >= limit {
@@ -70,13 +78,14 @@ impl Active {
             let outcome = outcome.await;
             self.state().open_calls -= 1;
             match outcome {
-                Err(CallError::Platform(error)) if error.kind().is_followed() => {
-                    if is_routed && !self.node().owners.takes_grains() {
+                Err(CallError::Platform(error)) if error.kind().is_followed() => match origin {
+                    Origin::Timer if !self.resident.do_timers_move() => fail(error),
+                    Origin::Routed if !self.node().owners.takes_grains() => {
                         // Unlike `Fenced`, this uses up none of the caller's resends.
-                        return fail(ErrorKind::Moved { holder: None, node: None, grant: None });
+                        fail(ErrorKind::Moved { holder: None, node: None, grant: None })
                     }
-                    self.node().owners.call(call).await
-                }
+                    Origin::Local | Origin::Routed | Origin::Timer => self.node().owners.call(call).await,
+                },
                 outcome => outcome,
             }
         })

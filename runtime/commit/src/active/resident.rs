@@ -35,6 +35,10 @@ pub trait Resident: Owner {
     fn is_idempotent(&self, id: MethodId) -> bool;
     /// Reads the arguments of a `#[once]` method.
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind>;
+    /// Whether it ends in a migration that takes its method timers along.
+    fn do_timers_move(&self) -> bool {
+        false
+    }
     /// Has [`Active::serve`](crate::Active::serve) called once, ahead of the mailbox, unless the activation ends first.
     fn lend(self: Arc<Self>);
     /// A transaction waits for the grain, and may close a cycle of calls.
