@@ -4,6 +4,7 @@ mod builds;
 mod controls;
 mod deaths;
 mod delays;
+mod fair;
 mod gifts;
 mod handover;
 mod hermitage;

@@ -2,7 +2,7 @@
 //! The seed chooses the grains' options, the orders and the faults. `MARKET_SEEDS=100..200` runs other seeds.
 
 mod books;
-mod orders;
+pub mod orders;
 mod stall;
 
 use std::{
