@@ -5,14 +5,7 @@
 //! from the turn's id (T14). It also records why calls have failed, so that an outage does not count against the message
 //! (T16). It belongs to the turn's future, so it also covers references that are kept in fields.
 
-use std::{
-    cell::RefCell,
-    collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-};
+use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
 use millet_core::{GrainId, RequestId, sabotage};
 use parking_lot::Mutex;
@@ -44,7 +37,6 @@ pub struct Try {
     is_by_position: bool,
     counts: CallCounts,
     seen: Mutex<Seen>,
-    has_open_failure: AtomicBool,
     /// Only for stored work.
     last_calls: Option<Arc<LastCalls>>,
 }
@@ -61,7 +53,8 @@ impl Drop for EnteredTry {
 
 #[derive(Default)]
 struct Seen {
-    fault: Fault,
+    /// `None` while nothing has failed.
+    fault: Option<Fault>,
     /// Each call of stored work, by the id of its callee's first call and its own.
     calls: Vec<(RequestId, RequestId)>,
     /// The calls that were refused since the last one began.
@@ -81,8 +74,8 @@ impl Try {
         let is_by_position = retry.as_ref().map_or(has_old_nodes, |retry| retry.is_by_position);
         sabotage!(T14, let is_by_position = true);
         let last_calls = retry.as_ref().and_then(|retry| retry.work).map(|_| last_calls.clone());
-        let (counts, seen, has_open_failure) = Default::default();
-        Arc::new(Self { grain, request, retry, is_by_position, counts, seen, has_open_failure, last_calls })
+        let (counts, seen) = Default::default();
+        Arc::new(Self { grain, request, retry, is_by_position, counts, seen, last_calls })
     }
 
     /// The try whose future this thread polls.
@@ -128,9 +121,6 @@ impl Try {
             Some(position) => ids::of_position(self.request, &self.grain, position),
             None => self.counts.next(first),
         };
-        if !only_reads {
-            self.has_open_failure.store(false, Relaxed);
-        }
         let (Some(retry), Some(last_calls)) = (&self.retry, &self.last_calls) else {
             return (id, self.retry.clone());
         };
@@ -155,7 +145,6 @@ impl Try {
 
     /// The turn has an effect other than a call, which may stand in for a refused call.
     pub fn note_effect(&self) {
-        self.has_open_failure.store(false, Relaxed);
         let mut seen = self.seen.lock();
         (seen.calls, seen.refused) = Default::default();
         seen.effect_count += 1;
@@ -168,20 +157,18 @@ impl Try {
 
     /// Something that the turn needs has failed.
     pub fn note(&self, fault: Fault) {
-        self.has_open_failure.store(true, Relaxed);
         let mut seen = self.seen.lock();
-        seen.fault = seen.fault.max(fault);
+        seen.fault = seen.fault.max(Some(fault));
     }
 
-    /// Whether something that the turn needs has failed, and the turn has had no effect since. A later effect may be a
-    /// refund, after which the turn must not run again.
-    pub(crate) fn has_open_failure(&self) -> bool {
-        self.has_open_failure.load(Relaxed)
+    /// `None` unless something that the turn needs has failed.
+    pub(crate) fn failure(&self) -> Option<Fault> {
+        self.seen.lock().fault
     }
 
     /// Whose fault it is if the turn fails now, whatever error its method makes of it.
     pub fn fault(&self) -> Fault {
-        self.seen.lock().fault
+        self.failure().unwrap_or_default()
     }
 
     /// The turn has ended.

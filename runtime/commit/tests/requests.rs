@@ -236,16 +236,21 @@ async fn g11_a_lost_write_of_a_callee_is_no_answer_whatever_error_wraps_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn g11_an_error_after_a_compensated_failure_stays() {
-    for refund in [Pay(3, vec![Add(5)]), Post(3, vec![Add(5)])] {
+async fn g11_an_error_after_a_failed_call_is_no_answer_whatever_effect_follows() {
+    let item = || vec![Add(5)];
+    // A call stands, and its retry is recognised. A send is rolled back with its turn.
+    for (effect, noted) in
+        [(Pay(3, item()), &[5][..]), (Tell(3, item()), &[5]), (Post(3, item()), &[]), (Charge, &[])]
+    {
         let stage = Stage::start().await;
         let deliver = Call(9, vec![First(0, Panic.into()), Add(1)]);
-        let steps = vec![Or(deliver.into(), Times(1, vec![refund, Refuse]).into())];
+        let steps = vec![Or(deliver.into(), Times(1, vec![effect.clone(), Refuse]).into())];
+        assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
         for _ in 0..2 {
-            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, Ok(0), "{effect:?}");
         }
         pass(SECOND).await;
-        assert_eq!([stage.log(3).await, stage.log(9).await], [vec![5], vec![]]);
+        assert_eq!([stage.log(3).await, stage.log(9).await], [noted, &[1]], "{effect:?}");
     }
 }
 

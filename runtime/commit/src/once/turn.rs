@@ -150,17 +150,15 @@ impl BorrowedGrain<'_> {
                 return outcome;
             }
             // Whatever error the method has made of a failure of the platform, it is no answer.
-            let failed = running
-                .as_ref()
-                .filter(|running| has_failed && request.is_some() && running.has_open_failure());
-            if let (Some(fault), Some(request)) = (failed.map(|running| running.fault()), &request)
+            let failure = running.as_ref().filter(|_| has_failed).and_then(|running| running.failure());
+            if let (Some(fault), Some(request)) = (failure, &request)
                 && fault != Fault::Own
                 && !request.is_transaction
                 && (may_be_stored_by_caller || (!has_failed_send && self.has_changed(undo)))
             {
                 return fail(not_answered(request.name, fault));
             }
-            let is_lost = failed.is_some() || (has_failed && has_failed_send);
+            let is_lost = (failure.is_some() && request.is_some()) || (has_failed && has_failed_send);
             // A joined call cannot be rolled back alone. Its error after a change aborts the transaction (T5).
             if (is_lost && cause != Cause::Joined) || (has_failed && refusal == OnRefusal::Undo) {
                 self.restore(undo);
