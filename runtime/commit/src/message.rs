@@ -103,7 +103,14 @@ impl Message {
         call.request = RequestId(self.request);
         let (work, inbox, is_by_position) =
             (Some(call.request), Some(receiver.clone()), !self.has_ids_by_callee);
-        let retry = Retry { work, inbox, is_by_position, has_failed_before, reruns_refusals: true };
+        let retry = Retry {
+            work,
+            inbox,
+            is_by_position,
+            has_failed_before,
+            reruns_refusals: true,
+            is_below_once: false,
+        };
         // A sender of 0.1.1 stores the entry of its own turn.
         let context = self.context.iter().filter(|(name, _)| name != RETRY_ENTRY).cloned();
         call.context = Arc::new(context.chain([retry.entry()]).collect());

@@ -7,7 +7,7 @@
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
-use millet_core::{GrainId, RequestId, sabotage};
+use millet_core::{ErrorKind, GrainId, PlatformError, RequestId, causes::Causes, sabotage};
 use parking_lot::Mutex;
 
 use crate::rules::{
@@ -166,6 +166,13 @@ impl Try {
         self.seen.lock().fault
     }
 
+    /// What the caller of a plain method hears in place of the method's own error. That error may hide a failure, which a
+    /// `#[once]` turn above would store as a refusal (G11). `None` if the error can stay.
+    pub fn hidden_failure(&self, method: &str) -> Option<PlatformError> {
+        self.retry.as_ref().filter(|retry| retry.is_below_once)?;
+        self.failure().map(|fault| not_answered(method, fault))
+    }
+
     /// Whose fault it is if the turn fails now, whatever error its method makes of it.
     pub fn fault(&self) -> Fault {
         self.failure().unwrap_or_default()
@@ -187,4 +194,12 @@ impl Try {
             last_calls.insert(id.0);
         }
     }
+}
+
+/// Replaces a method's own error after a failure, where that error would pass for final: the caller may store it as its own
+/// answer, or the turn's changes are rolled back while its calls stand.
+pub(crate) fn not_answered(method: &str, fault: Fault) -> PlatformError {
+    let why = format!("`{method}` returned an error after one of its calls failed; retry with the same id");
+    PlatformError::new(ErrorKind::Unknown { why: fault.named_in(why) })
+        .with_causes(Causes::new(Some(fault), None))
 }

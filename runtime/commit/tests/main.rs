@@ -27,3 +27,4 @@ mod stage;
 mod transactions;
 mod unreadable;
 mod versions;
+mod wrapped;

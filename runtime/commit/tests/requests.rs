@@ -254,6 +254,38 @@ async fn g11_an_error_after_a_failed_call_is_no_answer_whatever_effect_follows()
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn g11_an_error_that_a_grain_in_between_makes_of_a_failed_call_is_no_answer() {
+    let ways: [fn(u64, Vec<Step>) -> Step; 3] = [Call, Pay, |key, steps| Call(key, vec![Call(8, steps)])];
+    for way in ways {
+        for (is_near, is_outage) in [(true, true), (true, false), (false, true), (false, false)] {
+            let stage = Stage::start().await;
+            let between = if is_near { stage.near().await } else { stage.far().await };
+            let _trap = is_outage
+                .then(|| stage.cluster.inject(Writes::of::<ScriptService>(9), StoreFault::LoseRequest));
+            let first = if is_outage { Pad(String::new()) } else { First(0, Panic.into()) };
+            let steps = vec![wrapped(way(between, vec![wrapped(Pay(9, vec![first, Add(500)]))]))];
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+            for _ in 0..2 {
+                assert_eq!(stage.get(1).once(1, steps.clone()).await, Ok(0), "{steps:?}");
+            }
+            assert_eq!(stage.log(9).await, [500]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_method_keeps_its_own_error_unless_it_hides_a_failure_from_a_request() {
+    let stage = Stage::start().await;
+    let hiding = Call(2, vec![wrapped(Call(9, vec![Panic]))]);
+    assert_eq!(stage.get(1).plain(vec![hiding.clone()]).await, refused());
+    assert_error(stage.get(1).once(1, vec![hiding]).await, "Unknown", "`plain` returned an error after");
+    for _ in 0..2 {
+        assert_eq!(stage.get(1).once(2, vec![Call(2, vec![Need(1)])]).await, refused());
+        stage.run(2, vec![Add(1)]).await;
+    }
+}
+
 /// Callers by JSON can read such an answer, so it is not refused.
 #[tokio::test(start_paused = true)]
 async fn g11_an_answer_that_its_type_cannot_read_is_reported_from_the_first_call_and_takes_effect_once() {

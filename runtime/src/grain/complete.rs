@@ -74,7 +74,7 @@ impl<G: Grain> Ctx<G> {
     /// reminders get it as an error.
     #[doc(hidden)]
     pub fn note_err<M: Method>(&self, reply: Reply<M>) -> Reply<M> {
-        Reply { any: self.any.note_err(reply.any), method: reply.method }
+        Reply { any: self.any.note_err(reply.any, &M::TABLE.facts.info), method: reply.method }
     }
 
     /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.

@@ -78,7 +78,7 @@ impl AnyCtx {
         reply: Replying,
         answer: Answer,
     ) -> Ending<'a> {
-        let answer = self.as_heard(answer, is_dirty);
+        let answer = self.as_heard(&reply, answer, is_dirty);
         if !self.act.flags.is_plain() || is_dirty {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, answer))));
         }
@@ -87,12 +87,18 @@ impl AnyCtx {
 
     /// Ends a shared turn.
     pub(super) fn end_shared(&self, reply: Replying, answer: Answer) -> Ending<'_> {
-        self.reply_when_stored(reply, self.as_heard(answer, false))
+        let answer = self.as_heard(&reply, answer, false);
+        self.reply_when_stored(reply, answer)
     }
 
     /// Notes that the method has failed, although its answer is a value.
-    pub(super) fn note_err(&self, reply: AnyReply) -> AnyReply {
+    pub(super) fn note_err(&self, reply: AnyReply, method: &MethodInfo) -> AnyReply {
         self.note(Note::Failed);
+        if let Some(error) = self.hidden_failure(&reply, method) {
+            // `Unknown` promises nothing, so it need not wait for the turn's save.
+            reply.fail(error);
+            return AnyReply::NOBODY;
+        }
         if self.is_stored_work() { reply.into_failing() } else { reply }
     }
 
@@ -104,11 +110,24 @@ impl AnyCtx {
         }
     }
 
-    /// What the caller hears of an answer. Only an error of the platform that the method passes on is changed.
+    /// What the caller hears of an answer. Only an error that comes from a failure of the platform is changed.
     #[inline(always)]
-    fn as_heard(&self, answer: Answer, is_dirty: bool) -> Answer {
-        let Err(CallError::Platform(error)) = answer else { return answer };
-        Err(self.passed_on(error, is_dirty).into())
+    fn as_heard(&self, reply: &Replying, answer: Answer, is_dirty: bool) -> Answer {
+        match answer {
+            Ok(_) => answer,
+            Err(CallError::App(_)) => match self.hidden_failure(&reply.to, reply.method) {
+                Some(error) => Err(error.into()),
+                None => answer,
+            },
+            Err(CallError::Platform(error)) => Err(self.passed_on(error, is_dirty).into()),
+        }
+    }
+
+    /// What replaces the own error of a plain turn that a `#[once]` turn waits for (G11).
+    #[cold]
+    fn hidden_failure(&self, to: &AnyReply, method: &MethodInfo) -> Option<PlatformError> {
+        let running = self.running().filter(|_| !self.is_lent() && !to.is_to_nobody())?;
+        Some(running.hidden_failure(method.name)?.at(&self.act.id()))
     }
 
     #[cold]

@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
 use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId,
-    causes::{Causes, Condition},
-    marks::Fingerprint,
-    sabotage,
+    BoxFuture, CallError, Envelope, ErrorKind, MethodId, Outcome, PlatformError, RequestId,
+    causes::Condition, marks::Fingerprint, sabotage,
 };
 use tokio::sync::oneshot;
 
@@ -18,7 +16,10 @@ use crate::{
     borrowed::{BorrowedGrain, Needs},
     errors::{fail, reason, unanswered},
     fields::stored::panic_as_error,
-    rules::{fault::Fault, ids},
+    rules::{
+        fault::{AbortReason, Fault},
+        ids,
+    },
     save::{
         self,
         encode::{Due, Encoded},
@@ -26,6 +27,7 @@ use crate::{
         undo::Undo,
     },
     state::{Record, RequestKey},
+    tries::not_answered,
     wire::{Returned, decode, encode},
 };
 
@@ -124,7 +126,8 @@ impl BorrowedGrain<'_> {
         refusal: OnRefusal,
     ) -> (Outcome, Fault) {
         let retry = Retry::of(&call.context).map(Arc::new);
-        let may_be_stored_by_caller = retry.is_some();
+        let (method, may_be_stored_by_caller) = (call.method, retry.is_some());
+        let is_below_once = cause == Cause::Call && retry.as_ref().is_some_and(|retry| retry.is_below_once);
         let request = match self.request_of(&call, cause, &retry) {
             Ok(request) => request,
             Err(why) => return (fail(why), Fault::Own),
@@ -151,6 +154,9 @@ impl BorrowedGrain<'_> {
             }
             // Whatever error the method has made of a failure of the platform, it is no answer.
             let failure = running.as_ref().filter(|_| has_failed).and_then(|running| running.failure());
+            if let Some(fault) = failure.filter(|_| is_below_once) {
+                return fail(self.hidden_failure(method, fault));
+            }
             if let (Some(fault), Some(request)) = (failure, &request)
                 && fault != Fault::Own
                 && !request.is_transaction
@@ -181,6 +187,16 @@ impl BorrowedGrain<'_> {
         (turn.await, work.map_or(Fault::Own, |work| work.fault()))
     }
 
+    /// What a `#[once]` turn hears in place of the error that a marked method has made of a failure.
+    fn hidden_failure(&self, method: MethodId, fault: Fault) -> PlatformError {
+        let (name, marks) = self.active.resident.method(method).unwrap_or_default();
+        if marks.transaction.is_none() {
+            return not_answered(name, fault);
+        }
+        // `Unknown` would make the coordinator run it again.
+        AbortReason::new(fault, format!("`{name}` returned an error after a failure")).into_error()
+    }
+
     /// `None` if the call has no answer to store.
     fn request_of(
         &self,
@@ -203,8 +219,10 @@ impl BorrowedGrain<'_> {
         } else {
             return Ok(None);
         };
-        let own = || Arc::new(Retry::default().by_position(resident.node().owners.has_old_nodes()));
-        let retry = retry.clone().unwrap_or_else(own);
+        let own = || Retry::default().by_position(resident.node().owners.has_old_nodes());
+        let mut retry = retry.as_deref().cloned().unwrap_or_else(own);
+        retry.is_below_once |= !is_implied;
+        let retry = Arc::new(retry);
         let argument = fingerprint.id.as_ref().filter(|_| !retry.is_by_position);
         sabotage!(T13, let argument = None);
         let id =
@@ -318,12 +336,4 @@ impl BorrowedGrain<'_> {
 /// The method has run, and may have called others.
 fn not_saved(error: ErrorKind) -> PlatformError {
     ErrorKind::Unknown { why: format!("{TURN} was not saved: {}", reason(error)) }.into()
-}
-
-/// Replaces a method's own error after an outage, where that error would pass for final: the caller may store it as its own
-/// answer, or the turn's changes are rolled back while its calls stand.
-fn not_answered(method: &str, fault: Fault) -> PlatformError {
-    let why = format!("`{method}` returned an error after one of its calls failed; retry with the same id");
-    PlatformError::new(ErrorKind::Unknown { why: fault.named_in(why) })
-        .with_causes(Causes::new(Some(fault), None))
 }

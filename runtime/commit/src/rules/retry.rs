@@ -15,6 +15,8 @@ pub struct Retry {
     pub(crate) is_by_position: bool,
     pub(crate) has_failed_before: bool,
     pub(crate) reruns_refusals: bool,
+    /// A `#[once]` turn has led to the call, and may store what it makes of an error.
+    pub(crate) is_below_once: bool,
 }
 
 impl Retry {
@@ -49,7 +51,12 @@ impl Retry {
 
     /// Its entry of a request context.
     pub fn entry(&self) -> (String, String) {
-        let flags = [(self.is_by_position, 'p'), (self.has_failed_before, 'f'), (self.reruns_refusals, 'r')];
+        let flags = [
+            (self.is_by_position, 'p'),
+            (self.has_failed_before, 'f'),
+            (self.reruns_refusals, 'r'),
+            (self.is_below_once, 'o'),
+        ];
         let mut text: String =
             flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
         text.extend(self.work.map(|work| format!(" {:x}", work.0)));
@@ -81,8 +88,8 @@ impl Retry {
             };
             Some(GrainId::new(GrainType::new(ty).ok()?, key))
         });
-        let [is_by_position, has_failed_before, reruns_refusals] =
-            ['p', 'f', 'r'].map(|flag| flags.contains(flag));
-        Some(Self { work, inbox, is_by_position, has_failed_before, reruns_refusals })
+        let [is_by_position, has_failed_before, reruns_refusals, is_below_once] =
+            ['p', 'f', 'r', 'o'].map(|flag| flags.contains(flag));
+        Some(Self { work, inbox, is_by_position, has_failed_before, reruns_refusals, is_below_once })
     }
 }
