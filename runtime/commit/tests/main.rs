@@ -21,6 +21,7 @@ mod presence;
 mod queue;
 mod readers;
 mod requests;
+mod results;
 mod retries;
 mod sends;
 mod stage;

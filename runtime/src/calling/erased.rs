@@ -10,7 +10,9 @@
 
 use std::any::Any;
 
-use millet_core::{CallError, Method, MethodInfo, Outcome, retries::is_repeatable};
+use millet_core::{
+    CallError, Method, MethodId, MethodInfo, Outcome, Service, marks::Marks, retries::is_repeatable,
+};
 
 /// An `Option<T>` for some `T`. The `Option` lets the value be moved out from behind `dyn`.
 pub(crate) type AnyValue = dyn Any + Send;
@@ -47,6 +49,7 @@ pub(crate) struct MethodFacts {
     pub(crate) info: MethodInfo,
     pub(crate) is_idempotent_read: bool,
     pub(crate) is_repeatable: fn() -> bool,
+    pub(crate) is_transaction: bool,
 }
 
 /// Gives every method its table. A constant adds no function to a user's crate.
@@ -56,6 +59,10 @@ pub(crate) trait HasTable: Method {
             info: Self::INFO,
             is_idempotent_read: Self::IS_IDEMPOTENT_READ,
             is_repeatable: is_repeatable::<Self>,
+            is_transaction: matches!(
+                marks_of(<Self::Service as Service>::MARKS, Self::INFO.id),
+                Some(Marks { transaction: Some(_), .. })
+            ),
         },
         encode_result: Self::encode_result,
         decode_result: Self::decode_result,
@@ -64,3 +71,13 @@ pub(crate) trait HasTable: Method {
 }
 
 impl<M: Method> HasTable for M {}
+
+const fn marks_of(mut all: &[(MethodId, Marks)], method: MethodId) -> Option<Marks> {
+    while let [(id, marks), rest @ ..] = all {
+        if id.0 == method.0 {
+            return Some(*marks);
+        }
+        all = rest;
+    }
+    None
+}

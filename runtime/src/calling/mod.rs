@@ -9,7 +9,7 @@
 //! - `detached` calls from outside a turn, `many` calls several grains at once, and `routed` finds the key in the
 //!   arguments. `grains` makes references outside of any grain.
 //! - `rings` finds calls that wait for each other, and `retrying` sends a call again.
-//! - `stored` encodes the arguments of calls that run later.
+//! - `stored` encodes the arguments of calls that run later, and checks the results of marked methods.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and

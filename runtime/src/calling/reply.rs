@@ -7,8 +7,9 @@ use tokio::sync::oneshot;
 
 use super::{
     answer::{self, Answer},
-    erased::{AnyValue, HasTable as _, MethodTable, take},
+    erased::{AnyValue, HasTable as _, MethodFacts, MethodTable, take},
     message::Message,
+    stored::checked_result,
     wire_reply::WireReply,
 };
 use crate::{
@@ -146,6 +147,15 @@ impl AnyReply {
     pub(crate) fn into_failing(self) -> Self {
         Self(match self.into_inner() {
             ReplyTo::Wire(to) => ReplyTo::Wire(to.into_failing()),
+            other => other,
+        })
+    }
+
+    /// For the result of a marked method, which `millet-commit` gets in wire form before it commits the turn.
+    #[inline(never)]
+    pub(crate) fn into_checked(self, method: &'static MethodFacts) -> Self {
+        Self(match self.into_inner() {
+            ReplyTo::Wire(to) => ReplyTo::Wire(to.mapped(move |encoded| checked_result(method, encoded))),
             other => other,
         })
     }

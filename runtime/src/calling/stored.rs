@@ -1,11 +1,13 @@
-//! Encodes the arguments of a call that runs later: a send, a reminder or a method timer.
+//! Checks what a commit depends on: the arguments of sends, reminders and method timers, and marked methods' results.
 //!
 //! Serde can write values that the same type cannot read, such as a `u128` in a tagged enum. Nobody would hear of that when
 //! the call is due. So the arguments are read back at once, as a state is before its save.
 
 use bytes::Bytes;
-use millet_core::{ErrorKind, Method};
+use millet_commit::rules::fault::AbortReason;
+use millet_core::{CallError, ErrorKind, Method, Outcome};
 
+use super::erased::MethodFacts;
 use crate::unwind::caught_now;
 
 /// As [`Method::encode_args`].
@@ -36,4 +38,18 @@ fn readable(
     Err(ErrorKind::BadArgument {
         why: format!("the receiver could not read these arguments; change their type: {why}"),
     })
+}
+
+/// What a marked method has returned, or why its turn must not commit. An error of the platform in `encoded` says that the
+/// result has no wire form. Every attempt would meet that, so a transaction ends at once.
+pub(super) fn checked_result(method: &MethodFacts, encoded: Outcome) -> Outcome {
+    let error = match &encoded {
+        Err(CallError::Platform(error)) if method.is_transaction => error,
+        Ok(_) | Err(_) => return encoded,
+    };
+    let why = match error.kind() {
+        ErrorKind::Unknown { why } => why.clone(),
+        other => other.to_string(),
+    };
+    Err(AbortReason::own(format!("`{}` is rolled back: {why}", method.info.name)).into_error().into())
 }

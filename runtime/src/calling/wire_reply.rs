@@ -40,7 +40,12 @@ impl WireReply {
 
     /// A reply that sends a value as the method's error.
     pub(super) fn into_failing(self) -> Self {
-        Self(WireTo::Lane(Box::new((Arc::new(Failing(Mutex::new(self))), 0))))
+        self.mapped(|outcome| outcome.and_then(|value| Err(CallError::App(AppError::Encoded(value)))))
+    }
+
+    /// A reply that sends what `map` makes of the outcome.
+    pub(super) fn mapped(self, map: impl Fn(Outcome) -> Outcome + Send + Sync + 'static) -> Self {
+        Self(WireTo::Lane(Box::new((Arc::new(Mapped(Mutex::new(self), map)), 0))))
     }
 
     /// Sends the outcome of the call.
@@ -54,12 +59,12 @@ impl WireReply {
     }
 }
 
-struct Failing(Mutex<WireReply>);
+struct Mapped<F>(Mutex<WireReply>, F);
 
-impl Answers for Failing {
+impl<F: Fn(Outcome) -> Outcome + Send + Sync + 'static> Answers for Mapped<F> {
     fn answer(&self, _: u64, outcome: Outcome) -> bool {
         let to = std::mem::replace(&mut *self.0.lock(), WireReply::nobody());
-        to.send(outcome.and_then(|value| Err(CallError::App(AppError::Encoded(value)))));
+        to.send((self.1)(outcome));
         false
     }
 }

@@ -80,7 +80,7 @@ impl<G: Grain> Ctx<G> {
     /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.
     #[doc(hidden)]
     pub fn hand_over<M: Method>(&self, args: M::Args, reply: Reply<M>) {
-        self.any.hand_over(M::encode_args(&args), Replying { to: reply.any, method: &M::TABLE.facts.info });
+        self.any.hand_over(M::encode_args(&args), Replying { to: reply.any, facts: &M::TABLE.facts });
     }
 }
 
@@ -103,23 +103,21 @@ impl AnyCtx {
         method: &'static MethodTable<T, E>,
         answer: Result<T, CallError<E>>,
     ) -> Ending<'a> {
-        let info = &method.facts.info;
+        let facts = &method.facts;
         let answer: Answer = match answer {
             Ok(value) if !matches!(grain, Some((_, true))) && self.act.flags.is_plain() => {
-                if self.leaves_at_once(&to, info) {
+                if self.leaves_at_once(&to, &facts.info) {
                     to.send(method, Ok(value));
                     return Ending(None);
                 }
-                return self.reply_later(
-                    Replying { to, method: info },
-                    Ok(Box::new(Held { method, result: Ok(value) })),
-                );
+                return self
+                    .reply_later(Replying { to, facts }, Ok(Box::new(Held { method, result: Ok(value) })));
             }
             Ok(value) => Ok(Box::new(Held { method, result: Ok(value) })),
             Err(CallError::App(error)) => Err(CallError::App(Box::new(Held { method, result: Err(error) }))),
             Err(CallError::Platform(error)) => Err(CallError::Platform(error)),
         };
-        let reply = Replying { to, method: info };
+        let reply = Replying { to, facts };
         match grain {
             Some((g, is_dirty)) => self.end_exclusive(g, is_dirty, reply, answer),
             None => self.end_shared(reply, answer),

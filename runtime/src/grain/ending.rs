@@ -22,7 +22,7 @@ use crate::{
         flags::Flag,
         panics::run_caught,
     },
-    calling::{header::Header, reply::AnyReply},
+    calling::{erased::MethodFacts, header::Header, reply::AnyReply},
     checks::LeaseStatus,
     hooks::End,
     metrics::pace::LONG,
@@ -57,13 +57,16 @@ pub(super) type Answer = Result<Box<dyn Returned>, CallError<Box<dyn Returned>>>
 /// A reply, and the method whose answer it takes.
 pub(super) struct Replying {
     pub(super) to: AnyReply,
-    pub(super) method: &'static MethodInfo,
+    pub(super) facts: &'static MethodFacts,
 }
 
 impl Replying {
     fn send(self, answer: Answer) {
         match answer {
-            Ok(returned) | Err(CallError::App(returned)) => returned.send(self.to),
+            Ok(returned) | Err(CallError::App(returned)) => {
+                let is_marked = self.facts.is_transaction;
+                returned.send(if is_marked { self.to.into_checked(self.facts) } else { self.to });
+            }
             Err(CallError::Platform(error)) => self.to.fail(error),
         }
     }
@@ -115,7 +118,7 @@ impl AnyCtx {
     fn as_heard(&self, reply: &Replying, answer: Answer, is_dirty: bool) -> Answer {
         match answer {
             Ok(_) => answer,
-            Err(CallError::App(_)) => match self.hidden_failure(&reply.to, reply.method) {
+            Err(CallError::App(_)) => match self.hidden_failure(&reply.to, &reply.facts.info) {
                 Some(error) => Err(error.into()),
                 None => answer,
             },
@@ -148,7 +151,7 @@ impl AnyCtx {
     }
 
     async fn save_and_reply(&self, g: &mut dyn AnyGrain, reply: Replying, answer: Answer) {
-        let method = reply.method;
+        let method = &reply.facts.info;
         if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
             return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
@@ -183,7 +186,7 @@ impl AnyCtx {
         match self.act.commits().filter(|commits| commits.holds_outputs()) {
             None => self.reply(reply, answer),
             Some(commits) => {
-                let method = reply.method;
+                let method = &reply.facts.info;
                 let answer = answer.map_err(|error| self.counted(method, error));
                 self.hold(
                     &commits,
@@ -235,7 +238,7 @@ impl AnyCtx {
     }
 
     fn hand_over_encoded(&self, args: Bytes, reply: Replying) {
-        let method = reply.method.id;
+        let method = reply.facts.info.id;
         let Header { request, deadline, one_way, is_routed, ref trail, .. } = self.header;
         let (chain, context) = (trail.chain().clone(), trail.wire_context());
         let (target, sender) =
@@ -280,8 +283,8 @@ impl AnyCtx {
 
     #[inline(always)]
     fn reply(&self, reply: Replying, answer: Answer) -> Ending<'_> {
-        if self.leaves_at_once(&reply.to, reply.method) {
-            let method = reply.method;
+        if self.leaves_at_once(&reply.to, &reply.facts.info) {
+            let method = &reply.facts.info;
             reply.send(answer.map_err(|error| self.counted(method, error)));
             return Ending(None);
         }
@@ -340,7 +343,7 @@ impl AnyCtx {
 
     /// Replies, and then tells the hooks: no code of theirs runs between the exit check and the reply.
     fn answer(&self, reply: Replying, answer: Answer) {
-        let answer = answer.map_err(|error| self.counted(reply.method, error));
+        let answer = answer.map_err(|error| self.counted(&reply.facts.info, error));
         let Some(turn) = self.hooked() else { return reply.send(answer) };
         let end = End::of(&answer);
         reply.send(answer);
