@@ -2,6 +2,7 @@
 
 use millet::{
     all::*,
+    core::{GrainId, GrainType, Key},
     testing::{Cluster, StoreFault, Writes, json, pass},
 };
 
@@ -56,5 +57,22 @@ async fn t14_joined_and_left_pay_once_for_each_session_through_lost_answers() {
         pass(90 * SECOND).await;
         assert_eq!(traps.map(|trap| trap.hits().len()), [1, 1]);
         assert_eq!([gold(2).await, gold(1).await], [10 * count, 1000 * count]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn t14_joined_and_left_run_again_after_the_user_is_erased() {
+    let cluster = Cluster::start_seeded(0, 2, |node| node.grain::<Guest>()).await.unwrap();
+    let gold = async |key: u64| cluster.node(0).get::<Guest>(key).gold().await.unwrap();
+    let user = GrainId::new(GrainType::new("millet.User").unwrap(), Key::text("1").unwrap());
+    for count in 1..=2 {
+        let player = cluster.player(0);
+        player.call("test.Guest/1.enter", json!({ "device": "pc" })).await.unwrap();
+        drop(player);
+        pass(90 * SECOND).await;
+        assert_eq!([gold(2).await, gold(1).await], [10 * count, 1000 * count]);
+        let erased =
+            millet_system_grains::data::erase(&cluster.node(0).runtime().detached(), user.clone()).await;
+        assert_ne!(erased.unwrap().state_count, 0);
     }
 }

@@ -67,11 +67,13 @@ impl HookCalls {
         self,
         out: Detached,
         user: String,
+        incarnation: u32,
         extra: Vec<(String, String)>,
     ) -> (Done, Option<Self>) {
         let Self { job, session, known, pending } = self;
-        let calls =
-            pending.into_iter().map(|(hook, failed)| call(&out, &user, session, &extra, hook, failed));
+        let calls = pending
+            .into_iter()
+            .map(|(hook, failed)| call(&out, &user, (incarnation, session), &extra, hook, failed));
         let unknown = |end| if let End::Unknown(hook, failed) = end { Some((hook, failed)) } else { None };
         let pending: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
         if pending.is_empty() {
@@ -85,7 +87,7 @@ impl HookCalls {
 async fn call(
     out: &Detached,
     user: &str,
-    session: u64,
+    (incarnation, session): (u32, u64),
     extra: &[(String, String)],
     hook: Hook,
     mut failed: u8,
@@ -99,7 +101,7 @@ async fn call(
     let context =
         Arc::new([&context.map(|(name, value)| (name.to_owned(), value)), extra, &[retry]].concat());
     let class = extra.iter().find(|(name, _)| name == context::DEVICE).map(|(_, class)| class.as_str());
-    let request = ids::of_session(&grain, MethodId::of(method), session, class);
+    let request = ids::of_session(&grain, MethodId::of(method), (incarnation, session), class);
     while failed < limits::HOOK_TRIES {
         let to = (grain.clone(), MethodId::of(method));
         let Err(error) = out.call_as(request, to, args.clone(), context.clone(), limits::CALL_DEADLINE).await

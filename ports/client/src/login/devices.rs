@@ -26,6 +26,13 @@ pub struct Records {
     plain: Record,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     more: Option<Box<More<Record>>>,
+    /// See [`Devices::incarnation`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    incarnation: u32,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 /// What most users do not have.
@@ -50,13 +57,18 @@ impl<S> More<S> {
 pub struct Devices {
     plain: Session,
     more: Option<Box<More<Session>>>,
+    incarnation: u32,
 }
 
 impl Devices {
     /// Goes on from what is stored.
-    pub fn new(Records { plain, more }: &Records) -> Self {
+    pub fn new(Records { plain, more, incarnation }: &Records) -> Self {
         let session = |record: &Record| Session::new(record.clone());
-        Self { plain: session(plain), more: more.as_ref().map(|more| more.map(session)) }
+        Self {
+            plain: session(plain),
+            more: more.as_ref().map(|more| more.map(session)),
+            incarnation: *incarnation,
+        }
     }
 
     /// The sessions as they are when each stored connection is open and nothing is under way. The driver need not keep
@@ -104,6 +116,13 @@ impl Devices {
         self.classes().iter().position(|(other, _)| **other == *class).map(|at| at + 1)
     }
 
+    /// Tells these sessions from those with the same numbers before an erasure of the user: the low bits of the time of
+    /// the first login. 0 if a build up to 0.1.2 has taken that login.
+    #[doc(hidden)]
+    pub fn incarnation(&self) -> u32 {
+        self.incarnation
+    }
+
     /// The records as they are now.
     pub fn records(&self) -> Records {
         self.records_with(self.plain.record.clone())
@@ -136,6 +155,9 @@ impl Devices {
         let is_proven = known.is_some() || !is_resume || login.token_ms.is_some();
         if let Some(ban) = self.ban(now_ms).filter(|_| is_proven) {
             return Some(ban.into());
+        }
+        if self.sessions().all(Session::is_unused) {
+            self.incarnation = now_ms as u32;
         }
         let index = match (known.or(self.index(class)), class) {
             (Some(index), _) => Ok(index),
@@ -177,7 +199,7 @@ impl Devices {
         }
         let (mut record, ban) = (self.successor(), self.ban(now_ms).cloned());
         record.kick.iter_mut().for_each(|kick| kick.reason.clear());
-        *self = Self { plain: Session::new(record), more: None };
+        *self = Self { plain: Session::new(record), more: None, incarnation: self.incarnation };
         self.set_ban(ban);
         true
     }
@@ -222,7 +244,11 @@ impl Devices {
             .more
             .as_ref()
             .filter(|it| !it.classes.is_empty() || !it.values.is_empty() || it.ban.is_some());
-        Records { plain, more: more.map(|more| more.map(|session| session.record.clone())) }
+        Records {
+            plain,
+            more: more.map(|more| more.map(|session| session.record.clone())),
+            incarnation: self.incarnation,
+        }
     }
 
     fn classes(&self) -> &[(Arc<str>, Session)] {

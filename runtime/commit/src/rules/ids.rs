@@ -41,9 +41,15 @@ pub fn of_position(turn: RequestId, caller: &GrainId, position: u32) -> RequestI
     RequestId(xxh3_128(&bytes))
 }
 
-/// The id of a `joined` or `left` call for the session with this number and device class.
-pub fn of_session(grain: &GrainId, method: MethodId, session: u64, class: Option<&str>) -> RequestId {
-    let name = format!("millet.session {session} {}", class.unwrap_or_default());
+/// The id of a `joined` or `left` call for the session with this number and device class. The numbers begin again when a
+/// user is erased, and the `incarnation` differs then.
+pub fn of_session(
+    grain: &GrainId,
+    method: MethodId,
+    (incarnation, session): (u32, u64),
+    class: Option<&str>,
+) -> RequestId {
+    let name = format!("millet.session {incarnation} {session} {}", class.unwrap_or_default());
     of_argument(grain, method, name.as_bytes())
 }
 

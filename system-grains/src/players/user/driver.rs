@@ -95,7 +95,8 @@ impl User {
             self.work[index].hook_calls.take_if(|calls| calls.is_of(&job, &record.hooks)).map(|calls| *calls);
         let (work, handle) = abortable(match repeated.or_else(|| HookCalls::of(&job, &record.hooks)) {
             Some(calls) => {
-                calls.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed()
+                let (user, incarnation) = (ctx.key().to_string(), self.devices().incarnation());
+                calls.tell(ctx.detached(), user, incarnation, self.extra_context(index)).boxed()
             }
             None => jobs::work(ctx, &job, self, index, grace).map(|done| (done, None)).boxed(),
         });

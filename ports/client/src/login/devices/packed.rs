@@ -15,6 +15,7 @@ pub struct PackedRecords {
     session: u64,
     presence: Presence,
     is_announced: bool,
+    incarnation: u32,
     current: Option<Current>,
     rooms_version: u64,
     rooms: Box<[Membership]>,
@@ -40,7 +41,7 @@ impl PackedRecords {
 }
 
 impl From<Records> for PackedRecords {
-    fn from(Records { plain, more }: Records) -> Self {
+    fn from(Records { plain, more, incarnation }: Records) -> Self {
         let Record {
             session,
             presence,
@@ -56,7 +57,7 @@ impl From<Records> for PackedRecords {
         let rare = Rare { unconfirmed, left, grace_left_ms, kick, more };
         let rare = (rare != Rare::default()).then(|| Box::new(rare));
         let (rooms, hooks) = (list.into_boxed_slice(), hooks.into_boxed_slice());
-        Self { session, presence, is_announced, current, rooms_version, rooms, hooks, rare }
+        Self { session, presence, is_announced, incarnation, current, rooms_version, rooms, hooks, rare }
     }
 }
 
@@ -75,7 +76,7 @@ impl From<PackedRecords> for Records {
             grace_left_ms,
             kick,
         };
-        Self { plain, more }
+        Self { plain, more, incarnation: packed.incarnation }
     }
 }
 
@@ -89,7 +90,7 @@ mod tests {
         let common = Record { session: 3, presence: Presence::Here, rooms, ..Record::default() };
         let in_grace = Record { grace_left_ms: Some(7), ..common.clone() };
         for (plain, is_rare) in [(common, false), (in_grace, true)] {
-            let stored = serde_json::to_string(&Records { plain, more: None }).unwrap();
+            let stored = serde_json::to_string(&Records { plain, more: None, incarnation: 9 }).unwrap();
             let packed: PackedRecords = serde_json::from_str(&stored).unwrap();
             assert_eq!(packed.rare.is_some(), is_rare);
             assert_eq!(serde_json::to_string(&packed).unwrap(), stored);
