@@ -152,7 +152,10 @@ impl Command {
             Self::Inbox(inbox) => !inbox.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
-            Self::Data(data) => !matches!(data, data::Command::List { .. } | data::Command::Export(_)),
+            Self::Data(data) => !matches!(
+                data,
+                data::Command::List { .. } | data::Command::Export(_) | data::Command::Refusals(_)
+            ),
             Self::Store(store) => !matches!(store, store::Command::Status),
             _ => false,
         }

@@ -46,6 +46,7 @@ mod template;
 mod text;
 mod top;
 mod version;
+mod when;
 mod write;
 
 use std::{

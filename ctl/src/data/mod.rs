@@ -1,10 +1,11 @@
-//! `milletctl data`: what the stores have of grains. `export`, `import` and `rename` have files of their own.
+//! `milletctl data`: what the stores have of grains. `export`, `import`, `refusals` and `rename` have files of their own.
 
 pub(crate) mod difference;
 mod export;
 mod import;
 mod lines;
 mod losses;
+mod refusals;
 mod rename;
 mod replace;
 mod work;
@@ -43,6 +44,10 @@ pub enum Command {
     Import(import::Import),
     /// Moves the grains of a type to its new name, with their reminders and messages. It may be repeated.
     Rename(rename::Rename),
+    /// The errors that `#[once]` methods have stored as answers. No grain is activated.
+    Refusals(refusals::Choice),
+    /// Removes such errors, so that retries of their requests run again. It may be repeated.
+    ForgetRefusals(refusals::Forget),
     /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
     Erase {
         #[arg(value_name = "TYPE/KEY", value_parser = name)]
@@ -63,6 +68,8 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Done, Tr
         Command::Export(export) => export.run(session).await?,
         Command::Import(import) => import.run(session).await?.into(),
         Command::Rename(rename) => rename.run(session).await?.into(),
+        Command::Refusals(choice) => choice.list(session).await?.into(),
+        Command::ForgetRefusals(forget) => forget.run(session).await?.into(),
         Command::Erase { grain, write, confirmation } => {
             let subject = shown(Some(grain));
             confirmation.ask(&write.once, &format!("Erase {subject:?} for good"))?;

@@ -1,11 +1,10 @@
 //! `milletctl history`: `search` lists and finds changes; `past` shows and compares. `restore` puts grains back, and
-//! `sides` is its guard. `when` reads times.
+//! `sides` is its guard.
 
 mod past;
 mod restore;
 mod search;
 mod sides;
-mod when;
 
 use clap::Subcommand;
 

@@ -6,13 +6,13 @@ use millet_proto::admin::{
     history_point::Point,
 };
 
-use super::when::parse_time;
 use crate::{
     data::difference,
     exit::Trouble,
     input::name,
     output::{Answer, Column, col},
     session::Session,
+    when::parse_time,
     write::fresh_id,
 };
 

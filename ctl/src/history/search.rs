@@ -8,13 +8,13 @@ use millet_proto::admin::{
     HistoryEntry, ListChangesRequest, ListChangesResponse, Page,
 };
 
-use super::when::parse_time;
 use crate::{
     exit::{Exit, Trouble},
     input::{name, shown},
     output::{Answer, Column, col, wide},
     session::Session,
     text::{self, count, some, time},
+    when::parse_time,
 };
 
 /// The changes that one request looks at, when the first has not found enough.

@@ -7,6 +7,7 @@ mod history;
 mod inboxes;
 mod jobs;
 mod programs;
+mod refusals;
 mod repair;
 mod restore;
 mod sends;

@@ -31,6 +31,12 @@ impl DataService for Fake {
     }
 
     async fn export_data(&self, ask: Request<ExportDataRequest>) -> Answer<ExportDataResponse> {
+        if ask.get_ref().r#type == "shop" {
+            return ok(ExportDataResponse {
+                lines: include_str!("answers.jsonl").into(),
+                ..Default::default()
+            });
+        }
         let (key, next_token) = page(&ask.get_ref().token);
         let if_odd = |text: String| Vec::from_iter((ask.get_ref().r#type == "odd").then_some(text));
         let lines = format!("{{\"type\":\"inn\",\"key\":\"{key}\",\"state\":\"till\",\"value\":5}}\n");

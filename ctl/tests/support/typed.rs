@@ -125,6 +125,8 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "data import /no/such/file",
         ],
     ),
+    ("data-refusals", &["* data refusals shop", "data refusals shop --build 2", "data refusals inn"]),
+    ("data-forget-refusals", &["data forget-refusals shop --dry-run", "data forget-refusals shop --build 2"]),
     ("data-rename", &["data rename inn hotel --via {dir}/via --rerun-calls"]),
     (
         "data-erase",

@@ -226,4 +226,15 @@ pub(crate) struct Record {
     /// The answer is a refusal of that work, and the turn has had no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_void: bool,
+    /// Only for a refusal. Builds up to 0.1.2 neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refused: Option<Box<Refused>>,
+}
+
+/// Where a refusal comes from. `milletctl data refusals` reads it in an export.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Refused {
+    pub(crate) method: String,
+    pub(crate) build: String,
+    pub(crate) at_ms: u64,
 }

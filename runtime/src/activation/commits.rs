@@ -97,6 +97,9 @@ impl Resident for Activation {
             versions: (*options.versions.start(), *options.versions.end()),
         }
     }
+    fn build_name(&self) -> &str {
+        &self.host.deps.build_name
+    }
     fn history(&self) -> Option<Terms<'_>> {
         let (options, build) = (&self.host.options, &self.host.deps.build_name);
         Some(Terms {

@@ -59,9 +59,10 @@ pub use node::{
     install,
     pages::{RowPages, StatePages, StoredGrains},
     past_json::past_json,
+    refusals::StoredRefusal,
     rename::{has_history, remove_renamed},
     replace::{GrainLines, Replaced},
-    requests::{erase, import, import_work, replace},
+    requests::{erase, forget_refusal, import, import_work, replace},
     stores,
 };
 pub use rows::{rows, tables};

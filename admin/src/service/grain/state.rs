@@ -8,10 +8,16 @@ use millet_proto::{
     admin::{ClearStateRequest, GetStateRequest, GetStateResponse, SetStateRequest, WriteResult},
     wire::{InspectStateRequest, InspectStateResponse, inspect_state_request::Write},
 };
+use millet_system_grains::data::{StoredRefusal, forget_refusal};
 use tonic::{Code, Request, Status};
 
 use super::writes::TIMEOUT_MARGIN;
-use crate::service::{Admin, inspect::name_of, write::WriteRequest};
+use crate::service::{
+    Admin,
+    data::{refuse_revision, require_host, status},
+    inspect::name_of,
+    write::WriteRequest,
+};
 
 /// The largest state plus the rest of its message.
 pub(in crate::service) const MESSAGE_BYTES: usize = limits::STATE_BYTES + 64 * 1024;
@@ -58,8 +64,31 @@ pub(super) async fn clear(
     let (message, (), asking) = WriteRequest::private("ClearState", request, |r| r.options.take(), |_| ());
     let grain = admin.grain_named(message.name)?;
     let if_version = replaced(&grain, message.if_version, message.any_version)?;
+    if let Some(refusal) = StoredRefusal::named(&message.state, if_version) {
+        return forget(admin, asking, grain, refusal).await;
+    }
     let write = Write { if_version, ..Write::default() };
     change(admin, asking, grain, message.state, write).await
+}
+
+/// Clears one row of a grain's answered requests, if it is a refusal. Its expiry stands for its version.
+async fn forget(
+    admin: &Arc<Admin>,
+    asking: WriteRequest,
+    grain: GrainId,
+    refusal: StoredRefusal,
+) -> Result<WriteResult, Status> {
+    refuse_revision(&asking)?;
+    require_host(admin, &grain.ty)?;
+    let (node, dry_run) = (admin.runtime()?.detached(), asking.options.dry_run);
+    let act = async move {
+        let ends = format!("the activation of {grain} ends in good order, if there is one");
+        Ok(match forget_refusal(&node, grain, refusal, dry_run).await.map_err(status)? {
+            true => vec![ends, "the refusal is forgotten: a retry of its request runs again".into()],
+            false => vec!["nothing: no such answer is stored".into()],
+        })
+    };
+    admin.write_or_plan(asking, act).await
 }
 
 /// The version that a write may replace; `None`: any. The caller must choose: a retry after a lost answer must not undo

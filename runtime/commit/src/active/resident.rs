@@ -25,6 +25,8 @@ pub trait Resident: Owner {
     fn neighbours(&self) -> Option<Arc<dyn Neighbours>>;
     /// The options of its type.
     fn settings(&self) -> Settings;
+    /// The name of its node's build. Empty if the program gives none.
+    fn build_name(&self) -> &str;
     /// `None` unless its type has history.
     fn history(&self) -> Option<Terms<'_>>;
     /// The states and tables that grains of its type have declared.

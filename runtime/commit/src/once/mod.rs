@@ -34,4 +34,5 @@ mod turn;
 
 pub(crate) use forget::without_answers;
 pub(crate) use table::SLOT;
+pub use table::refusal_expiry_ms;
 pub(crate) use turn::OnRefusal;

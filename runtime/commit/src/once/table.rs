@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
 use millet_core::{ErrorKind, limits};
 
 use crate::{
@@ -14,7 +15,8 @@ use crate::{
         slots::Slot,
     },
     rules::millis,
-    state::{RequestKey, Requests},
+    state::{Record, RequestKey, Requests},
+    wire::{Returned, decode},
 };
 
 pub(crate) const SLOT: &str = "millet.requests";
@@ -22,6 +24,16 @@ pub(crate) const SLOT: &str = "millet.requests";
 const CACHE_BYTES: usize = 4096;
 /// Millet's own rows are below this key. Every new request reads some of them.
 const FIRST_ANSWER: RequestKey = (1, String::new());
+
+/// When a row of the table `millet.requests` expires, if its answer is a refusal. `None` for any other row.
+pub fn refusal_expiry_ms(row: &[u8]) -> Option<u64> {
+    let record: Record = serde_json::from_slice(row).ok()?;
+    let is_refusal = match decode::<Returned>(&BASE64.decode(&record.answer).ok()?).ok()? {
+        Returned::Value(_) => record.is_err,
+        Returned::Error(_) | Returned::Refusal(_) => true,
+    };
+    is_refusal.then_some(record.until_ms)
+}
 
 impl BorrowedGrain<'_> {
     /// The table. Its first use opens it, also for a sharded grain, which fences every earlier writer.

@@ -26,7 +26,7 @@ use crate::{
         store::TURN,
         undo::Undo,
     },
-    state::{Record, RequestKey},
+    state::{Record, Refused, RequestKey},
     tries::not_answered,
     wire::{Returned, decode, encode},
 };
@@ -303,6 +303,10 @@ impl BorrowedGrain<'_> {
     ) -> Result<(), PlatformError> {
         let answer = Returned::of(outcome).map(|answer| BASE64.encode(encode(&answer))).unwrap_or_default();
         let until_ms = self.now_ms().saturating_add(self.kept_ms());
+        let refused = has_failed.then(|| {
+            let build = self.active.resident.build_name().to_owned();
+            Box::new(Refused { method: request.name.into(), build, at_ms: self.now_ms() })
+        });
         let record = Record {
             until_ms,
             digest: request.digest,
@@ -310,6 +314,7 @@ impl BorrowedGrain<'_> {
             work: request.retry.work_name(),
             is_err: has_failed && outcome.is_ok(),
             is_void,
+            refused,
         };
         if let Some(player) = request.player {
             self.charge(player, &request.key, &record).await?;

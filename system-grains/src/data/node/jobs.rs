@@ -15,6 +15,7 @@ use millet_runtime::{
 
 use super::{
     check,
+    refusals::StoredRefusal,
     replace::{self, Replaced},
 };
 use crate::{
@@ -121,6 +122,14 @@ impl HeldGrain {
             options,
         )
         .await
+    }
+
+    pub(super) async fn forget_refusal(self, refusal: StoredRefusal) -> Result<bool, DataError> {
+        let stores = self.recording(OperatorWrite::State);
+        let Some(plan) = refusal.removal(&stores, &self.grain.id, Some(self.holder.token)).await? else {
+            return Ok(false);
+        };
+        plan.write(self.held()).await.map(|()| true)
     }
 
     pub(super) async fn import_work(

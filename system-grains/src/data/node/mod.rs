@@ -13,7 +13,7 @@
 //! For example, an import sends its piece from `requests`. On the grain's node, `serve` receives it and has `check`
 //! compare it with what the grain declares. Then one of the `jobs` writes it.
 //!
-//! - `replace`, `rename`, `history`: further operations on the grain's node. `history_of`: asks for the last of these.
+//! - `replace`, `refusals`, `rename`, `history`: further operations on the grain's node. `history_of` asks for the last.
 //! - `ctx`, `pages`, `past_json`: what programs use. `names`: resolves the names and versions of their states.
 
 mod check;
@@ -24,6 +24,7 @@ mod jobs;
 mod names;
 pub(crate) mod pages;
 pub(crate) mod past_json;
+pub(crate) mod refusals;
 pub(crate) mod rename;
 pub(crate) mod replace;
 pub(crate) mod requests;

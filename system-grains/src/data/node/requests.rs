@@ -7,7 +7,10 @@ use millet_directory::NodeCall;
 use millet_runtime::{Detached, data};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::replace::{GrainLines, Replaced};
+use super::{
+    refusals::StoredRefusal,
+    replace::{GrainLines, Replaced},
+};
 use crate::data::{
     erase::ErasedGrain,
     error::DataError,
@@ -46,6 +49,7 @@ pub(super) enum Request {
     Import(Piece, ImportOptions),
     ImportWork(Vec<Entry>, WorkOptions),
     Replace(GrainLines, ImportOptions),
+    ForgetRefusal { refusal: StoredRefusal, dry_run: bool },
 }
 
 /// Ends a grain's activation, and removes its states, rows, messages and reminders.
@@ -53,6 +57,18 @@ pub(super) enum Request {
 /// Cancel safety: the grain may be erased or not.
 pub async fn erase(node: &Detached, grain: GrainId) -> Result<ErasedGrain, DataError> {
     ask(node, grain, Request::Erase).await
+}
+
+/// Ends a grain's activation, and removes a stored refusal. False if it is gone already. Any other answer is refused.
+///
+/// Cancel safety: the refusal may be removed or not.
+pub async fn forget_refusal(
+    node: &Detached,
+    grain: GrainId,
+    refusal: StoredRefusal,
+    dry_run: bool,
+) -> Result<bool, DataError> {
+    ask(node, grain, Request::ForgetRefusal { refusal, dry_run }).await
 }
 
 /// Stores the first of these `lines`. With `is_last`, the file ends with them. Begin with an empty `token`.

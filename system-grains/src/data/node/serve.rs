@@ -51,6 +51,13 @@ pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, 
                 Err(error) => Err(error),
             })
         }
+        Request::ForgetRefusal { refusal, dry_run } => {
+            let is_stored = refusal.removal(&stores, &grain.id, None).await.map(|plan| plan.is_some());
+            NodeCall::encode(&match is_stored {
+                Ok(true) if !dry_run => order(&grain, move |held| held.forget_refusal(refusal)).await?,
+                looked => looked,
+            })
+        }
         Request::Import(piece, options) => {
             let looked = outcome_without_writing(&grain, &stores, &piece, options).await;
             NodeCall::encode(&match looked.transpose() {

@@ -8,7 +8,7 @@ use crate::text::{millis, parse_span};
 const LEAST_MS: u64 = 100_000_000_000;
 
 /// Milliseconds since 1970, of such a number, of a time with its zone, or of a span before now.
-pub(super) fn parse_time(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
     let ms = if let Ok(number) = text.parse::<u64>() {
         Some(number).filter(|ms| *ms >= LEAST_MS)
     } else if let Ok(span) = parse_span(text) {
