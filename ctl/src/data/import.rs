@@ -97,6 +97,9 @@ pub(super) struct Sum {
     pub(super) first_kept: Vec<String>,
     rewound: BTreeSet<String>,
     has_kept_counters: bool,
+    has_partitions: bool,
+    /// Where the node has ended its last pass.
+    token: String,
     missing: BTreeSet<String>,
     /// The kept grains, unless their work is stored all the same. Their other values may be its effect.
     without_work: Grains,
@@ -158,7 +161,14 @@ impl Import {
                 .map(|work| format!(" and {} of reminders and messages", count(work.written, "line")));
             let question = format!("Write {}{}{how}", count(sum.written, "grain"), work.unwrap_or_default());
             self.confirmation.ask(&Once::default(), &question)?;
-            sum = self.states(session, &file, false).await?;
+            sum = match sum.has_partitions {
+                // The other grains' changes must not fill the topics that the file brings.
+                true => {
+                    let first = self.pass((session, &file), Part::Partitions, false, Sum::default()).await?;
+                    self.pass((session, &file), Part::StatesExceptPartitions, false, first).await?
+                }
+                false => self.states(session, &file, false).await?,
+            };
             if let Some(work) = &mut sum.work {
                 *work = self.work(session, &file, ImportPass::Store, &sum.without_work).await?;
                 // An interrupted import may have paused the work of a grain that is kept now.
@@ -235,12 +245,23 @@ impl Import {
         file: &Source,
         dry_run: bool,
     ) -> Result<Sum, Trouble> {
+        self.pass((session, file), Part::States, dry_run, Sum::default()).await
+    }
+
+    /// Sends a part of the file's states, and adds to the `sum` of the earlier parts.
+    async fn pass(
+        &self,
+        (session, file): (&Session, &Source),
+        part: Part<'_>,
+        dry_run: bool,
+        mut sum: Sum,
+    ) -> Result<Sum, Trouble> {
         let (overwrite, unread, operation_id) = (self.overwrite, self.unread, Once::default().id(session)?);
         let mut ask = ImportDataRequest { overwrite, unread, operation_id, dry_run, ..Default::default() };
-        ask.rewind = self.rewind;
+        (ask.rewind, ask.token) = (self.rewind, std::mem::take(&mut sum.token));
         let (mut data, mut progress) = (session.data().await?, Progress::begin());
         let trouble = |status| self.trouble(session, &status, (!dry_run).then_some(PARTLY));
-        let (mut lines, mut sum) = (Lines::new(file, Part::States).map_err(trouble)?, Sum::default());
+        let mut lines = Lines::new(file, part).map_err(trouble)?;
         while !(ask.last && ask.lines.is_empty()) {
             ask.last = lines.fill(&mut ask.lines).map_err(trouble)?;
             // A repeated write could undo what a grain has saved since the first one.
@@ -265,6 +286,8 @@ impl Import {
         }
         Ok(Sum {
             missing: lines.unseen,
+            has_partitions: lines.has_partitions,
+            token: ask.token,
             overdue: lines.overdue_count,
             work: (lines.omitted_count > 0).then(Default::default),
             ..sum

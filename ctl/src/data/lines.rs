@@ -25,6 +25,7 @@ const CUT_OFF: &str = r#"the export was cut off here; export it again, or add th
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The largest value in base64, with the rest of its line.
 const LINE_BYTES: usize = limits::STATE_BYTES * 3 / 2;
+const PARTITIONS: &str = "millet.Topic";
 
 /// Types and keys.
 pub(super) type Grains = BTreeSet<(String, String)>;
@@ -39,8 +40,12 @@ pub(super) struct Source {
 }
 
 /// The lines that a pass sends.
+#[derive(Clone, Copy)]
 pub(super) enum Part<'a> {
     States,
+    /// The states of topics' partitions.
+    Partitions,
+    StatesExceptPartitions,
     /// The reminders and messages of all grains but these.
     WorkExcept(&'a Grains),
     WorkOf(&'a Grains),
@@ -61,6 +66,8 @@ pub(super) struct Lines<'a> {
     pub(super) overdue_count: u64,
     /// Lines of work that are not in its part.
     pub(super) omitted_count: u64,
+    /// Whether a line has had a state of a topic's partition.
+    pub(super) has_partitions: bool,
 }
 
 /// What this tool reads of a line.
@@ -106,6 +113,7 @@ impl<'a> Lines<'a> {
             is_in_export,
             overdue_count,
             omitted_count,
+            has_partitions: false,
         })
     }
 
@@ -147,14 +155,26 @@ impl<'a> Lines<'a> {
     }
 
     fn is_in_part(&mut self, line: &str) -> bool {
-        let Some(grain) = grain_of_work(line) else { return matches!(self.part, Part::States) };
+        let Some(grain) = grain_of_work(line) else { return self.is_state_in_part(line) };
         let is_in_part = match self.part {
-            Part::States => false,
+            Part::States | Part::Partitions | Part::StatesExceptPartitions => false,
             Part::WorkExcept(grains) => !grains.contains(&grain),
             Part::WorkOf(grains) => grains.contains(&grain),
         };
         self.omitted_count += u64::from(!is_in_part);
         is_in_part
+    }
+
+    fn is_state_in_part(&mut self, line: &str) -> bool {
+        let is_partition =
+            line.contains(PARTITIONS) && Head::of(line).is_some_and(|head| head.r#type == PARTITIONS);
+        self.has_partitions |= is_partition;
+        match self.part {
+            Part::States => true,
+            Part::Partitions => is_partition,
+            Part::StatesExceptPartitions => !is_partition,
+            Part::WorkExcept(_) | Part::WorkOf(_) => false,
+        }
     }
 
     /// A mark or a line of another part becomes blank, so that the node counts the lines as the file does.

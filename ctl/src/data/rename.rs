@@ -105,8 +105,9 @@ impl Rename {
         let what = clean(&format!("{} from {} to {}", count(keys.len() as u64, "grain"), self.old, self.new));
         if !self.dry_run {
             self.confirmation.ask(&Once::default(), &format!("Move {what}"))?;
-            self.import(session, &import, false).await?;
+            // First, or the changes that the import publishes would be sent to subscribers under the old name.
             end_subscriptions(session, feeds).await?;
+            self.import(session, &import, false).await?;
             remove(session, ask, &keys).await?;
             for import in (1..=number).map(|number| Import::of(file_of(number), false, false)) {
                 import.work(session, &import.open()?, ImportPass::Start, &Grains::new()).await?;

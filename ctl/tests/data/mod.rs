@@ -1,5 +1,6 @@
 //! Stored data: `milletctl data`, `store` and `inbox` on real nodes, and what programs do with the same grain.
 
+mod changes;
 mod commands;
 mod copies;
 mod hero;

@@ -20,6 +20,8 @@ enum Rule {
 
 /// The type whose rows are counters and sequences of ids.
 pub(crate) const COUNTERS: &str = "millet.Counters";
+/// The type whose grains are the partitions of topics. Their keys are `TOPIC:NUMBER`.
+pub(crate) const PARTITIONS: &str = "millet.Topic";
 
 /// Each system type, with its states that are not copied as they are.
 const TYPES: [(&str, &[(&str, Rule)]); 13] = [
@@ -34,7 +36,7 @@ const TYPES: [(&str, &[(&str, Rule)]); 13] = [
     ("millet.Reminders", &[]),
     ("millet.Room", &[("stream", Rule::Omit)]),
     // Partitions and feeds allow for epochs that are out of order.
-    ("millet.Topic", &[]),
+    (PARTITIONS, &[]),
     ("millet.TopicFeed", &[]),
     ("millet.TopicKeeper", &[]),
     ("millet.Topics", &[]),

@@ -33,14 +33,27 @@ struct Recording {
     active: Active,
     store: Arc<dyn StateStore>,
     command: OperatorWrite,
+    publishes: bool,
     recorder: tokio::sync::Mutex<Option<Recorder>>,
 }
 
 impl Active {
     /// The default store for one command, before the grain loads its states. `None` for a type without history.
     pub fn recording(&self, command: OperatorWrite) -> Option<Arc<dyn StateStore>> {
-        let store = self.resident.history().and(self.node().store().ok())?.clone();
-        Some(Arc::new(Recording { active: self.clone(), store, command, recorder: Default::default() }))
+        self.recording_except(command, &[])
+    }
+
+    /// As [`recording`](Self::recording), but it publishes nothing to these topics.
+    pub fn recording_except(&self, command: OperatorWrite, topics: &[String]) -> Option<Arc<dyn StateStore>> {
+        let (topic, store) = (self.resident.history()?.topic, self.node().store().ok()?.clone());
+        let publishes = topic.is_some_and(|own| topics.iter().all(|name| name != own.topic_name()));
+        Some(Arc::new(Recording {
+            active: self.clone(),
+            store,
+            command,
+            publishes,
+            recorder: Default::default(),
+        }))
     }
 }
 
@@ -57,8 +70,9 @@ impl Recording {
             OperatorWrite::Import => "(import)",
             OperatorWrite::Restore => "(restore)",
         });
-        let (terms, entry) =
+        let (mut terms, entry) =
             (resident.history().expect("checked before"), Entry { causes: vec![cause], ..Entry::default() });
+        terms.topic = terms.topic.filter(|_| self.publishes);
         let mut draft = recorder.draft(&source, terms, (&parts, &BTreeMap::new()), entry).await?;
         if self.command == OperatorWrite::Restore && draft.as_ref().is_some_and(|draft| draft.is_gap) {
             let why = "what the restore replaces is too large for the history, so it could not be undone; choose a later time";

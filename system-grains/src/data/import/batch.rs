@@ -1,16 +1,17 @@
 //! Cuts lines into pieces, one for each grain, and checks that tables are whole and in order. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use millet_core::{GrainId, limits};
 use serde::{Deserialize, Serialize};
 
-use super::piece::{Content, Entry, Outcome, Piece, Rows};
+use super::piece::{Content, Entry, Outcome, Piece, Rows, Verdict};
 use crate::data::{
     error::DataError,
     line::{self, Item, KeyKinds},
     stores::Place,
+    system,
 };
 
 /// The lines of one batch: bounds its time, and the rows of a commit.
@@ -19,6 +20,8 @@ pub(super) const LINES: usize = 4096;
 const PIECE_BYTES: usize = limits::MESSAGE_BYTES - 256;
 /// What a line adds to a message beside its names, key and value, at most.
 const LINE_BYTES: usize = 128;
+/// The topics that a position remembers. Imports publish to any further ones.
+const TOPICS: usize = 256;
 
 /// Where an import stands between two batches.
 #[derive(Default, Serialize, Deserialize)]
@@ -27,6 +30,26 @@ pub(super) struct Position {
     /// The last grain, if more of its lines may follow.
     pub(super) grain: Option<(GrainId, Outcome)>,
     table: Option<OpenTable>,
+    /// The topics of the lines so far, and whether all their partitions are stored as the file has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    topics: BTreeMap<String, bool>,
+}
+
+impl Position {
+    /// All lines of this grain are done.
+    pub(super) fn note(&mut self, grain: &GrainId, verdict: Verdict) {
+        if grain.ty.as_str() == system::PARTITIONS
+            && let Some((topic, _)) = grain.key.to_string().rsplit_once(':')
+            && (self.topics.len() < TOPICS || self.topics.contains_key(topic))
+        {
+            *self.topics.entry(topic.into()).or_insert(true) &= verdict != Verdict::Kept;
+        }
+    }
+
+    fn piece(&self, earlier: Outcome) -> Piece {
+        let copied = self.topics.iter().filter(|(_, is_copied)| **is_copied);
+        Piece { entries: Vec::new(), earlier, copied_topics: copied.map(|(name, _)| name.clone()).collect() }
+    }
 }
 
 /// A table whose end has not come yet.
@@ -58,8 +81,7 @@ impl Batch {
         mut position: Position,
         kinds: KeyKinds<'_>,
     ) -> Result<Self, DataError> {
-        let continued =
-            position.grain.take().map(|(grain, earlier)| (grain, Piece { entries: Vec::new(), earlier }));
+        let continued = position.grain.take().map(|(grain, earlier)| (grain, position.piece(earlier)));
         let mut batch = Self {
             grains: continued.iter().map(|(grain, _)| grain.clone()).collect(),
             pieces: Vec::from_iter(continued),
@@ -101,7 +123,7 @@ impl Batch {
         if self.pieces.last().is_none_or(|(last, _)| *last != grain) {
             self.require_no_table()?;
             (self.last_piece_bytes, self.before_last_piece) = (0, (self.taken_bytes, number - 1));
-            self.pieces.push((grain.clone(), Piece::default()));
+            self.pieces.push((grain.clone(), self.position.piece(Outcome::default())));
             if let Some(grain) = self.grains.replace(grain) {
                 return Err(format!("{grain} has earlier lines too; put each grain's lines together"));
             }
@@ -111,10 +133,16 @@ impl Batch {
         {
             self.require_no_table()?;
         }
-        let entries = &mut self.pieces.last_mut().expect("the line's grain has a piece").1.entries;
+        let Piece { entries, copied_topics, .. } =
+            &mut self.pieces.last_mut().expect("the line's grain has a piece").1;
         self.last_piece_bytes += bytes;
         if self.last_piece_bytes > PIECE_BYTES || entries.len() == limits::COMMIT_PARTS {
             return Ok(false);
+        }
+        // The largest values leave no room for the names.
+        let name_bytes: usize = copied_topics.iter().map(|name| LINE_BYTES + name.len()).sum();
+        if self.last_piece_bytes + name_bytes > PIECE_BYTES {
+            copied_topics.clear();
         }
         let open = self.position.table.take();
         if open.is_none() || entries.is_empty() {

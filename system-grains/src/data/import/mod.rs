@@ -12,6 +12,9 @@
 //! - A piece is one commit in each store that has commits. A table that takes several pieces counts as void until its last
 //!   one, so its grain never loads half of it.
 //! - The cluster's counters are not lowered without `rewind`, because a sequence would give out ids twice (H4).
+//! - Once a topic is stored as the file has it, the grains that the import adds publish no change to it. It has their
+//!   changes already, and a new one would activate its partition and subscribers before the rest of their lines are stored.
+//!   So `milletctl` sends the partitions first, in a pass of their own.
 //!
 //! For example, an import of 1,000 players is interrupted after 600, and is started again. It counts those 600 as unchanged,
 //! and writes the other 400. A player whose state has changed in between is listed as kept.
@@ -78,12 +81,19 @@ pub(crate) async fn step(
         let states = std::mem::take(&mut outcome.rewound);
         done.has_kept_counters |= std::mem::take(&mut outcome.has_kept_counters);
         done.rewound.extend(states.iter().map(|state| format!("{} {state}", grain.ty)));
+        if !is_unfinished {
+            position.note(&grain, outcome.verdict);
+        }
         match outcome.verdict {
             _ if is_unfinished => position.grain = Some((grain, outcome)),
             Verdict::Written => done.written_count += 1,
             Verdict::Unchanged => done.unchanged_count += 1,
             Verdict::Kept => done.kept.push(grain),
         }
+    }
+    if is_last && taken_bytes == lines.len() {
+        // The token may begin another pass over the file.
+        position.line_count = 0;
     }
     Ok(Imported { token: token::encode(&position), ..done })
 }

@@ -29,6 +29,9 @@ pub(crate) struct Piece {
     pub(crate) entries: Vec<Entry>,
     /// The outcome of the grain's earlier pieces.
     pub(crate) earlier: Outcome,
+    /// The topics that are stored as the file has them. Releases up to 0.1.2 skip this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) copied_topics: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -104,13 +104,29 @@ impl HeldGrain {
     }
 
     pub(super) async fn import(self, piece: Piece, options: ImportOptions) -> Result<Outcome, DataError> {
-        let stores = self.recording(OperatorWrite::Import);
+        let stores = self.recording_except(OperatorWrite::Import, self.copied_topics(&piece, options).await?);
         let plan = Plan::new(&stores, &self.grain.id, Some(self.holder.token), &piece, options).await?;
         let expiry = plan.entries().find_map(|entry| check::expiry_of(entry).transpose()).transpose()?;
         if let Some(expiry) = expiry {
             self.remind(expiry.at_ms.max(self.now_ms() + IMPORT_GRACE_MS)).await?;
         }
         plan.write(self.held()).await
+    }
+
+    /// The topics that are not told of this piece. A value that replaces another is news to every topic.
+    async fn copied_topics<'a>(
+        &self,
+        piece: &'a Piece,
+        options: ImportOptions,
+    ) -> Result<&'a [String], DataError> {
+        if options.overwrite && !piece.copied_topics.is_empty() && self.holder.history.is_some() {
+            let plan =
+                Plan::new(&self.stores, &self.grain.id, Some(self.holder.token), piece, options).await?;
+            if plan.overwritten().next().is_some() {
+                return Ok(&[]);
+            }
+        }
+        Ok(&piece.copied_topics)
     }
 
     pub(super) async fn replace(self, image: Image, options: ImportOptions) -> Result<Replaced, DataError> {
@@ -228,7 +244,12 @@ impl HeldGrain {
 
     /// The stores for a command whose writes get their entries, if the type has history (H1).
     pub(super) fn recording(&self, command: OperatorWrite) -> Stores {
-        self.stores.with_recording(self.holder.history.as_ref().and_then(|active| active.recording(command)))
+        self.recording_except(command, &[])
+    }
+
+    fn recording_except(&self, command: OperatorWrite, topics: &[String]) -> Stores {
+        let history = self.holder.history.as_ref();
+        self.stores.with_recording(history.and_then(|active| active.recording_except(command, topics)))
     }
 
     pub(super) fn held(&self) -> Held<'_> {
