@@ -231,6 +231,10 @@ fn unowned(UnownedShards { r#type: ty, count, shards, is_hosted }: &UnownedShard
             Level::Critical,
             format!("{ty} has no owner for {count} of {shards} shards; milletctl stub list {ty}"),
         ),
+        false if *shards == 0 => (
+            Level::Warning,
+            format!("no node hosts {ty}, so its messages wait; start one, or see milletctl inbox list {ty}"),
+        ),
         false => (
             Level::Warning,
             format!("no node hosts {ty}, so its shards have no owner; start one, or add --retired {ty}"),

@@ -40,14 +40,21 @@ impl ClusterService for Service {
     async fn get_status(&self, _: Request<admin::GetStatusRequest>) -> Answer<admin::GetStatusResponse> {
         let admin = &self.0;
         let cluster = admin.cluster()?.to_owned();
-        let (nodes, members) = futures::join!(admin.node_states(), admin.ask_members());
+        let (nodes, members, stranded) =
+            futures::join!(admin.node_states(), admin.ask_members(), admin.stranded_types());
         let (nodes, types, revision) = nodes?;
         let (groups, members, apart) = table(&members);
         let leases = admin.member.as_ref().and_then(|m| m.leases()).map(|(rows, _)| rows);
         let (health, warnings) = judge(&groups, &members, &apart, &nodes, admin.member.is_some());
-        let (unowned, down) = super::unowned::find(&admin.directory()?.view());
+        let (mut unowned, down) = super::unowned::find(&admin.directory()?.view());
         let health = if down.is_empty() { health } else { Health::Down };
-        let warnings = [down, warnings].concat();
+        let mut warnings = [down, warnings].concat();
+        for ty in stranded {
+            warnings
+                .push(format!("no node hosts {ty}, so its messages wait; see `milletctl inbox list {ty}`"));
+            // An entry without shards stands for the type's messages.
+            unowned.push(admin::UnownedShards { r#type: ty.to_string(), ..Default::default() });
+        }
         Ok(Response::new(admin::GetStatusResponse {
             cluster,
             version: env!("CARGO_PKG_VERSION").into(),

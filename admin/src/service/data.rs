@@ -7,7 +7,7 @@ use std::{mem::take, sync::Arc};
 
 use millet_core::{GrainId, GrainType, limits, model::SessionInfo};
 use millet_proto::{
-    admin::{self, GrainName, WriteOptions, data_service_server::DataService},
+    admin::{self, WriteOptions, data_service_server::DataService},
     wire::{InspectExportRequest, InspectListRequest, inspect_data_client::InspectDataClient},
 };
 use millet_system_grains::data::{DataError, ErasedGrain, ImportOptions};
@@ -185,12 +185,8 @@ pub(super) async fn export(
     admin: &Admin,
     request: admin::ExportDataRequest,
 ) -> Answer<admin::ExportDataResponse> {
-    let ty = type_of(&admin.directory()?.view(), &request.r#type)?;
-    let only = request.key.map(|key| admin.grain_named(Some(GrainName { r#type: request.r#type, key })));
-    let (only, stores) = (
-        only.transpose()?.map(|grain| grain.key),
-        millet_system_grains::data::stores(&admin.runtime()?.detached()),
-    );
+    let (ty, only) = admin.stored_subject(request.r#type, request.key, &request.token).await?;
+    let stores = millet_system_grains::data::stores(&admin.runtime()?.detached());
     let part = millet_system_grains::data::export(&stores, &ty, only.as_ref(), &request.token)
         .await
         .map_err(status)?;

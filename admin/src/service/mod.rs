@@ -46,6 +46,7 @@ mod request_text;
 mod reshard;
 mod ring;
 mod store;
+mod unhosted;
 mod unowned;
 mod write;
 

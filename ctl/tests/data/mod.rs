@@ -12,3 +12,4 @@ mod refusals;
 mod repair;
 mod restore;
 mod sends;
+mod unhosted;

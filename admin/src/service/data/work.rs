@@ -2,9 +2,7 @@
 
 use millet_core::{GrainType, Service as _, offer::Offer};
 use millet_proto::{
-    admin::{
-        ExportWorkRequest, ExportWorkResponse, GrainName, ImportPass, ImportWorkRequest, ImportWorkResponse,
-    },
+    admin::{ExportWorkRequest, ExportWorkResponse, ImportPass, ImportWorkRequest, ImportWorkResponse},
     wire::InspectExportWorkRequest,
 };
 use millet_system_grains::{
@@ -14,7 +12,7 @@ use millet_system_grains::{
 use tonic::{Response, Status};
 
 use super::{at, other_host, status};
-use crate::service::{Admin, Answer, ask_members::type_of};
+use crate::service::{Admin, Answer};
 
 /// A node that hosts grains answers, if there is one: a member may have another store.
 pub(super) async fn export_at_host(admin: &Admin, request: ExportWorkRequest) -> Answer<ExportWorkResponse> {
@@ -37,11 +35,8 @@ pub(in crate::service) async fn export(
 ) -> Answer<ExportWorkResponse> {
     let ExportWorkRequest { r#type, key, token, .. } = request;
     let of = match key {
-        Some(key) => admin
-            .grain_named(Some(GrainName { r#type, key }))
-            .map(|grain| Some((grain.ty, Some(grain.key))))?,
         None if r#type.is_empty() => None,
-        None => Some((type_of(&admin.directory()?.view(), &r#type)?, None)),
+        key => Some(admin.stored_subject(r#type, key, &token).await?),
     };
     let stores = millet_system_grains::data::stores(&admin.runtime()?.detached());
     let part = millet_system_grains::data::export_work(&stores, of, admin.cluster()?, &token)

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use millet_core::{GrainId, GrainType, store::MessageId};
-use millet_proto::admin::{GrainName, MessageFilter, WriteResult};
+use millet_core::{
+    GrainId, GrainType,
+    store::{INBOX_SLOT, MessageId, Version, Write},
+};
+use millet_proto::admin::{MessageFilter, WriteResult};
 use millet_runtime::commit::inbox::{Order, Verb};
 use millet_runtime::commit::sweeps::{FIRST_PARKED, Reader};
 use tonic::Status;
@@ -12,7 +15,6 @@ use tonic::Status;
 use super::{ids, store};
 use crate::service::{
     Admin,
-    ask_members::type_of,
     data::{refuse_revision, status},
     write::WriteRequest,
 };
@@ -28,9 +30,9 @@ pub(super) async fn run(
 ) -> Result<WriteResult, Status> {
     refuse_revision(&asking)?;
     let MessageFilter { r#type, key, id } = filter.unwrap_or_default();
-    let (ty, id) =
-        (type_of(&admin.directory()?.view(), &r#type)?, id.as_deref().map(ids::parse_id).transpose()?);
-    let grain = key.map(|key| admin.grain_named(Some(GrainName { r#type, key }))).transpose()?;
+    let (ty, key) = admin.stored_subject(r#type, key, "").await?;
+    let (grain, id) =
+        (key.map(|key| GrainId::new(ty.clone(), key)), id.as_deref().map(ids::parse_id).transpose()?);
     if id.is_some() && grain.is_none() {
         return Err(Status::invalid_argument("an id belongs to one inbox: name its grain as TYPE/KEY"));
     }
@@ -111,18 +113,33 @@ impl Job {
         let (Some(&first), Some(&last), false) = (ids.first(), ids.last(), self.is_dry_run) else {
             return Ok(ids.len() as u64);
         };
-        let (node, mut count) = (self.admin.runtime()?.commits().clone(), 0);
+        let mut count = 0;
         while count < ids.len() as u64 {
-            match node.order(grain, Order { verb: self.verb, first, last }).await {
+            match self.page(grain, first, last).await {
                 Ok(0) => break,
                 Ok(done) => count += done,
-                Err(error) if count == 0 => return Err(status(error)),
+                Err(error) if count == 0 => return Err(error),
                 Err(error) => {
-                    return Err(Status::unavailable(format!("{}; then: {error}", self.outcome(count))));
+                    return Err(Status::unavailable(format!(
+                        "{}; then: {}",
+                        self.outcome(count),
+                        error.message()
+                    )));
                 }
             }
         }
         Ok(count)
+    }
+
+    async fn page(&self, grain: &GrainId, first: MessageId, last: MessageId) -> Result<u64, Status> {
+        let node = self.admin.runtime()?.commits().clone();
+        if self.verb == Verb::Drop
+            && let Some((shard, token)) = self.admin.token_without_host(grain)?
+        {
+            let inbox = Write { grain, slot: INBOX_SLOT, shard, token, version: Version(0) };
+            return node.drop_unhosted(inbox, first, last).await.map_err(status);
+        }
+        node.order(grain, Order { verb: self.verb, first, last }).await.map_err(status)
     }
 
     fn outcome(&self, count: u64) -> String {

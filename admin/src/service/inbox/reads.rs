@@ -6,27 +6,27 @@ use millet_core::{
     store::{Incoming, MessageId, Page},
 };
 use millet_proto::admin::{
-    GrainName, InboxMessage, InboxState, ListInboxesRequest, ListInboxesResponse, ShowInboxRequest,
-    ShowInboxResponse,
+    InboxMessage, InboxState, ListInboxesRequest, ListInboxesResponse, ShowInboxRequest, ShowInboxResponse,
 };
 use millet_runtime::commit::inbox::Message;
 use millet_runtime::commit::sweeps::{Counts, FIRST_PARKED, Reader, count};
 use tonic::Response;
 
 use super::{ids, store};
-use crate::service::{Admin, Answer, ask_members::type_of, data::status, inspect::name_of};
+use crate::service::{Admin, Answer, data::status, inspect::name_of};
 
 /// The inboxes that one step of a list looks at. It holds a page of each in memory.
 const INBOXES: usize = 64;
 
 pub(super) async fn list(admin: &Admin, request: ListInboxesRequest) -> Answer<ListInboxesResponse> {
     let ListInboxesRequest { r#type, key, parked: only_parked, token } = request;
-    let (store, after, view) = (store(admin)?, ids::parse_token(&token)?, admin.directory()?.view());
-    let ty = (!r#type.is_empty()).then(|| type_of(&view, &r#type)).transpose()?;
-    let Page { items: mut grains, has_more } = match key {
-        Some(key) => {
-            Page { items: vec![admin.grain_named(Some(GrainName { r#type, key }))?], has_more: false }
-        }
+    let (store, after) = (store(admin)?, ids::parse_token(&token)?);
+    let (ty, key) = match key {
+        None if r#type.is_empty() => (None, None),
+        key => admin.stored_subject(r#type, key, &token).await.map(|(ty, key)| (Some(ty), key))?,
+    };
+    let Page { items: mut grains, has_more } = match ty.clone().zip(key) {
+        Some((ty, key)) => Page { items: vec![GrainId { ty, key }], has_more: false },
         None if only_parked => store.parked(after.as_ref(), INBOXES).await.map_err(status)?,
         None => store.due(MessageId::NEVER_MS, after.as_ref(), INBOXES).await.map_err(status)?,
     };
@@ -44,7 +44,7 @@ pub(super) async fn list(admin: &Admin, request: ListInboxesRequest) -> Answer<L
 }
 
 pub(in crate::service) async fn show(admin: &Admin, request: ShowInboxRequest) -> Answer<ShowInboxResponse> {
-    let (store, grain) = (store(admin)?, admin.grain_named(request.name)?);
+    let (store, grain) = (store(admin)?, admin.stored_grain(request.name).await?);
     let from = if request.token.is_empty() { MessageId::default() } else { ids::parse_id(&request.token)? };
     let mut reader = Reader::new(&*store, &grain, if request.parked { from.max(FIRST_PARKED) } else { from });
     let page = reader.next_page().await.map_err(status)?.unwrap_or_default();

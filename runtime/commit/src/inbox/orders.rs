@@ -1,7 +1,11 @@
 //! Operators' commands to retry or drop messages. Only the receiver's activation may remove one, so the command runs there.
+//! A type without a host has no activation, so any node drops its messages, under a token that later hosts outrank.
 
 use bytes::Bytes;
-use millet_core::{CallError, ErrorKind, GrainId, PlatformError, limits, store::Outgoing};
+use millet_core::{
+    CallError, ErrorKind, GrainId, PlatformError, limits,
+    store::{Change, Commit, MessageId, Outgoing, Part, StoreError, Write},
+};
 
 use crate::{
     Active, Node,
@@ -33,6 +37,41 @@ impl Node {
             Err(CallError::Platform(error)) => Err(error),
             Err(CallError::App(_)) => Err(unanswered().into()),
         }
+    }
+
+    /// Drops one page of the messages from `first` to `last`, of a grain whose type no node hosts. Returns their number.
+    /// The token of `inbox` must be above every grant that the type has had, and below every later one.
+    ///
+    /// # Errors
+    /// Those of the store. It is `Fenced` if a host has come meanwhile.
+    ///
+    /// Cancel safety: they may be dropped or not.
+    pub async fn drop_unhosted(
+        &self,
+        inbox: Write<'_>,
+        first: MessageId,
+        last: MessageId,
+    ) -> Result<u64, StoreError> {
+        let store = self.store().map_err(StoreError::Unsupported)?;
+        let stored = store.open(inbox.grain, inbox.slot, inbox.token).await?;
+        let mut messages = store.inbox(inbox.grain, first, limits::PAGE_ITEMS).await?.items;
+        messages.retain(|message| message.id <= last);
+        let rest = messages.iter().filter_map(|stored| {
+            let rest = self.on_drop.get()?(&Message::decode(&stored.body)?, None)?;
+            Some(Outgoing {
+                to: inbox.grain.clone(),
+                due_ms: 0,
+                body: Message { parked: None, ..rest }.encode(),
+            })
+        });
+        let part = Part::new(
+            Write { version: stored.version, ..inbox },
+            stored.value.map_or(Change::Clear, Change::Save),
+        )
+        .with_sent(rest.collect())
+        .with_taken(messages.iter().map(|message| message.id).collect());
+        store.commit(Commit::new(vec![part])?).await?;
+        Ok(messages.len() as u64)
     }
 }
 
