@@ -9,6 +9,7 @@ mod inboxes;
 mod jobs;
 mod programs;
 mod refusals;
+mod renames;
 mod repair;
 mod restore;
 mod sends;

@@ -49,6 +49,7 @@ mod message;
 mod node;
 mod once;
 mod recording;
+pub mod renamed;
 pub mod rules;
 pub mod save;
 mod state;

@@ -95,6 +95,7 @@ impl Resident for Activation {
             message_tries: options.message_tries,
             player_answer_bytes: options.player_answer_bytes,
             versions: (*options.versions.start(), *options.versions.end()),
+            renamed_from: options.renamed_from,
         }
     }
     fn build_name(&self) -> &str {

@@ -3,7 +3,7 @@
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use millet_commit::history::ChangeTopic;
-use millet_core::{GrainId, KeyKind, NodeId, labels, limits, model::Ownership};
+use millet_core::{GrainId, GrainType, KeyKind, NodeId, labels, limits, model::Ownership};
 use millet_directory::{Host, Placement, Rule};
 
 /// A reader holds a grain's history in memory.
@@ -45,6 +45,8 @@ pub struct GrainOptions {
     pub changes_topic: Option<&'static dyn ChangeTopic>,
     /// Whether a call's key chooses the worker of a pool. See [`pool_by_hash`](Self::pool_by_hash).
     pub is_hash_pool: bool,
+    /// The type's former name. See [`renamed_from`](Self::renamed_from()).
+    pub renamed_from: Option<&'static str>,
 }
 
 impl Default for GrainOptions {
@@ -65,6 +67,7 @@ impl Default for GrainOptions {
             history_bytes: 16 << 20,
             changes_topic: None,
             is_hash_pool: false,
+            renamed_from: None,
         }
     }
 }
@@ -174,6 +177,14 @@ impl GrainOptions {
         Self { changes_topic: Some(topic), ..self }
     }
 
+    /// Names the type's former name. A grain then waits until `milletctl data rename` has moved its data: its messages
+    /// stay in its inbox, and its calls are `Unavailable`. Each activation reads the store for that, so remove this
+    /// after the move.
+    #[must_use]
+    pub fn renamed_from(self, former_name: &'static str) -> Self {
+        Self { renamed_from: Some(former_name), ..self }
+    }
+
     /// Whether a node with this default store and these resources can record the type's changes.
     pub(crate) fn check_history<'a>(
         &self,
@@ -207,6 +218,9 @@ impl GrainOptions {
         for selector in [self.requires, self.prefers] {
             labels::matches(&labels::Labels::new(), selector)
                 .map_err(|why| format!("in {selector:?}: {why}"))?;
+        }
+        if let Some(name) = self.renamed_from {
+            GrainType::new(name).map_err(|why| format!("in `renamed_from({name:?})`: {why}"))?;
         }
         Err(match (self.ownership, self.placement) {
             _ if self.versions.is_empty() => format!("it serves no version; {:?} is empty", self.versions),

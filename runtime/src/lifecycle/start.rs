@@ -95,6 +95,9 @@ async fn prepare(
     previous: Option<Grant>,
 ) -> Result<BootTime, ErrorKind> {
     edit::carry_out(act, &mut **g, slots).await?;
+    if act.host.options.renamed_from.is_some() {
+        Box::pin(millet_commit::renamed::require_moved(&**act)).await?;
+    }
     if !slots.is_empty() {
         Box::pin(loading::load(act, &mut **g, slots)).await?;
     }

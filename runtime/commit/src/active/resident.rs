@@ -72,4 +72,6 @@ pub struct Settings {
     pub player_answer_bytes: u64,
     /// The oldest and the newest version of the interface that this build serves.
     pub versions: (u32, u32),
+    /// The type's former name, whose data its grains wait for.
+    pub renamed_from: Option<&'static str>,
 }

@@ -6,10 +6,14 @@ use millet_core::ErrorKind;
 use parking_lot::Mutex;
 
 use super::{search::Search, work::Work};
-use crate::{Active, InboxUser, borrowed::Needs, node::waking::HORIZON, state::Driver};
+use crate::{
+    Active, InboxUser, borrowed::Needs, node::waking::HORIZON, renamed, rules::millis, state::Driver,
+};
 
 /// The pause before the wake that follows an interrupted pass.
 const PAUSE_MS: u64 = 200;
+/// Between two looks at whether a renamed grain's data has moved.
+const RENAME_PAUSE: Duration = Duration::from_secs(10);
 /// How long beyond a message's time a dormant activation waits for its wake.
 const LINGER: Duration = Duration::from_secs(15);
 
@@ -52,7 +56,24 @@ impl Active {
         driver.is_running
     }
 
+    /// Whether the grain could not be activated, because its data has yet to move. Its next pass is then arranged.
+    async fn waits_for_rename(&self) -> bool {
+        if self.resident.settings().renamed_from.is_none() || self.state().dormant.is_none() {
+            return false;
+        }
+        let Err(why) = Box::pin(renamed::require_moved(&*self.resident)).await else { return false };
+        let (node, grain) = (self.node(), self.owner().grain());
+        tracing::debug!(%grain, %why, "the messages of a renamed grain wait");
+        node.wake_at(&grain, node.clock.wall_ms() + millis(RENAME_PAUSE));
+        let until = self.owner().now().after(RENAME_PAUSE + LINGER);
+        self.state().dormant.iter_mut().for_each(|dormant| dormant.until = Some(until));
+        true
+    }
+
     async fn pass(&self) -> Result<(), ErrorKind> {
+        if self.waits_for_rename().await {
+            return Ok(());
+        }
         let (progress, now_ms) = (&mut *self.commits.inbox.lock().await, self.node().clock.wall_ms());
         let mut work = Work::begin(self, now_ms);
         progress.slow.iter().for_each(|(id, from)| work.pass.stays(*id, from));
