@@ -29,3 +29,4 @@ mod transactions;
 mod unreadable;
 mod versions;
 mod wrapped;
+mod widened;

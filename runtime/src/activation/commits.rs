@@ -119,6 +119,9 @@ impl Resident for Activation {
     fn is_idempotent(&self, id: MethodId) -> bool {
         self.host.method(id).is_some_and(|info| info.idempotent && !info.shared)
     }
+    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
+        self.host.check_arguments(method, args)
+    }
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind> {
         (self.host.grain.service.fingerprint)(method, args)
     }

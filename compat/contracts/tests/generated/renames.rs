@@ -100,15 +100,14 @@ async fn t15_stored_calls_with_a_renamed_parameter_do_not_run_and_stay_stored() 
     let mut cluster = start::<first::Hero>().await;
     hero(&cluster).promise().await.unwrap();
     deploy::<careless::Hero>(&mut cluster).await;
-    pass(LATER).await;
-    let (grain, from) =
-        (grain_id::<first::HeroService>(1), MessageId { due_ms: MessageId::NEVER_MS, number: 0 });
-    let parked = eventually(async || cluster.store().inbox(&grain, from, 1).await.unwrap().items.pop()).await;
-    assert_names_both(&format!("{parked:?}"), "gold", "coins");
+    pass(3 * LATER).await;
+    let grain = grain_id::<first::HeroService>(1);
+    let waiting = cluster.store().inbox(&grain, MessageId::default(), 1).await.unwrap().items;
+    assert!(waiting[0].id.due_ms < MessageId::NEVER_MS, "it is not parked");
     assert!(paid(&cluster, 0).await.is_empty());
 
     deploy::<careful::Hero>(&mut cluster).await;
-    assert_eq!(paid(&cluster, 1).await, [700], "the reminder has waited");
+    assert_eq!(paid(&cluster, 2).await, [500, 700], "the message and the reminder have waited");
 }
 
 #[tokio::test(start_paused = true)]

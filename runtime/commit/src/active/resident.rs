@@ -35,6 +35,8 @@ pub trait Resident: Owner {
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)>;
     /// Whether a method that takes `&mut self` declares that it may run twice.
     fn is_idempotent(&self, id: MethodId) -> bool;
+    /// Reads a method's arguments, and drops them.
+    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind>;
     /// Reads the arguments of a `#[once]` method.
     fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind>;
     /// Whether it ends in a migration that takes its method timers along.

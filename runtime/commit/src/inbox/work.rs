@@ -6,7 +6,7 @@ use std::{
 };
 
 use millet_core::{
-    MethodId,
+    ErrorKind, MethodId,
     hash::grain_hash,
     sabotage,
     store::{Incoming, MessageId},
@@ -192,6 +192,12 @@ impl Work {
             (active.owner().grain(), &entry.message, moment(active));
         tracing::debug!(%grain, %from, method, why, ?fault, "the turn of a message has failed");
         active.node().count(Counter::MessageFailures, 1);
+        if fault == Fault::Own
+            && is_for_other_build(active, &entry.message)
+            && self.pass.waits_for_build(entry.id, from)
+        {
+            return;
+        }
         let jitter = jitter(*request, now.1);
         let (times_ms, deaths) = ((began.0, now.0), (began.1, now.1));
         let failed = Failed { fault, why, ready_ms: entry.ready_ms(), times_ms, deaths, jitter };
@@ -219,6 +225,16 @@ impl Work {
         let is_missing = active.resident.method(MethodId::of(method)).is_none();
         is_missing.then(|| format!("the receiver's build has no method `{method}`"))
     }
+}
+
+/// Whether this build cannot read the arguments. The sender's build has read them back, so a rollout may be under way (T15).
+/// Millet's own senders are left out: a topic retries its parked batch by itself, and a job reports its failure.
+fn is_for_other_build(active: &Active, Message { from, method, args, .. }: &Message) -> bool {
+    !from.ty.as_str().starts_with("millet.")
+        && matches!(
+            active.resident.check_arguments(MethodId::of(method), args.clone()),
+            Err(ErrorKind::BadArgument { .. })
+        )
 }
 
 fn jitter(of: u128, round: u64) -> u64 {
