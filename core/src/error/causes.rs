@@ -2,8 +2,7 @@
 //!
 //! The variants of [`ErrorKind`] are released and cannot take another field, so a [`PlatformError`] carries its
 //! [`Causes`] beside its kind. Code that wraps one error in another passes them on, and `millet-proto` sends them.
-//! Released nodes send only a text: [`released`] is the one place that reads it. They also refuse any other field
-//! in a transaction's abort, so between all nodes its fault travels as the ending of its text.
+//! Released nodes send only a text: [`released`] is the one place that reads it.
 
 pub mod released;
 
