@@ -7,12 +7,13 @@
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
-use millet_core::{ErrorKind, GrainId, PlatformError, RequestId, causes::Causes, sabotage};
+use millet_core::{ErrorKind, GrainId, MethodId, PlatformError, RequestId, causes::Causes, sabotage};
 use parking_lot::Mutex;
 
 use crate::rules::{
     fault::Fault,
     ids::{self, CallCounts, Callee},
+    refunds::Refunds,
     retry::Retry,
 };
 
@@ -55,6 +56,7 @@ impl Drop for EnteredTry {
 struct Seen {
     /// `None` while nothing has failed.
     fault: Option<Fault>,
+    refunds: Refunds,
     /// Each call of stored work, by the id of its callee's first call and its own.
     calls: Vec<(RequestId, RequestId)>,
     /// The calls that were refused since the last one began.
@@ -121,6 +123,13 @@ impl Try {
             Some(position) => ids::of_position(self.request, &self.grain, position),
             None => self.counts.next(first),
         };
+        match only_reads {
+            true => self.seen.lock().refunds.note_read(),
+            false => {
+                let grain = ids::of_callee(self.request, &self.grain, (callee.0, callee.1, MethodId(0)));
+                self.seen.lock().refunds.note_effect(Some(grain));
+            }
+        }
         let (Some(retry), Some(last_calls)) = (&self.retry, &self.last_calls) else {
             return (id, self.retry.clone());
         };
@@ -148,6 +157,7 @@ impl Try {
         let mut seen = self.seen.lock();
         (seen.calls, seen.refused) = Default::default();
         seen.effect_count += 1;
+        seen.refunds.note_effect(None);
     }
 
     /// Whether a turn of stored work may have done anything outside its own commit.
@@ -159,11 +169,13 @@ impl Try {
     pub fn note(&self, fault: Fault) {
         let mut seen = self.seen.lock();
         seen.fault = seen.fault.max(Some(fault));
+        seen.refunds.note_failure();
     }
 
-    /// `None` unless something that the turn needs has failed.
+    /// `None` unless something that the turn needs has failed, and the turn has surely made no refund since.
     pub(crate) fn failure(&self) -> Option<Fault> {
-        self.seen.lock().fault
+        let seen = self.seen.lock();
+        seen.fault.filter(|_| !seen.refunds.is_possible())
     }
 
     /// What the caller of a plain method hears in place of the method's own error. That error may hide a failure, which a
@@ -175,7 +187,7 @@ impl Try {
 
     /// Whose fault it is if the turn fails now, whatever error its method makes of it.
     pub fn fault(&self) -> Fault {
-        self.failure().unwrap_or_default()
+        self.seen.lock().fault.unwrap_or_default()
     }
 
     /// The turn has ended.

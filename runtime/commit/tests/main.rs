@@ -28,5 +28,5 @@ mod stage;
 mod transactions;
 mod unreadable;
 mod versions;
-mod wrapped;
 mod widened;
+mod wrapped;

@@ -236,7 +236,26 @@ async fn g11_a_lost_write_of_a_callee_is_no_answer_whatever_error_wraps_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn g11_an_error_after_a_failed_call_is_no_answer_whatever_effect_follows() {
+async fn g11_an_error_that_may_follow_a_refund_stays() {
+    let fails = |key| Call(key, vec![First(0, Panic.into()), Add(1)]);
+    let (charge, refund) = (Pay(3, vec![Add(4)]), || vec![Add(5)]);
+    for (before, failing, refund, wallet) in [
+        (vec![charge.clone()], 9, Pay(3, refund()), &[4, 5][..]),
+        (vec![charge], 9, Post(3, refund()), &[4, 5]),
+        (vec![], 3, Pay(3, refund()), &[5]),
+    ] {
+        let stage = Stage::start().await;
+        let steps = [before, vec![Or(fails(failing).into(), Times(1, vec![refund, Refuse]).into())]].concat();
+        for _ in 0..2 {
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+        }
+        pass(SECOND).await;
+        assert_eq!([stage.log(3).await, stage.log(9).await], [wallet, &[]]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn g11_an_error_after_a_failed_first_call_is_no_answer_whatever_follows_elsewhere() {
     let item = || vec![Add(5)];
     // A call stands, and its retry is recognised. A send is rolled back with its turn.
     for (effect, noted) in

@@ -15,8 +15,8 @@
 //! - The answer is in the same commit as the turn's changes, so the store has both or neither.
 //! - No answer leaves before it is stored, not even a replayed one (Q1).
 //! - A method's own error is an answer too, and an error of the platform is not. One exception is a message's own turn,
-//!   whose failure stores nothing. Another is a turn that fails after a refused send, or after a failed call. It is
-//!   rolled back. A callee at any depth that makes its own error of a failure answers with an error of the platform.
+//!   whose failure stores nothing. Another is a turn that fails after a refused send, or after a failed call that
+//!   no refund can have followed. It is rolled back. A callee at any depth that makes its own error of a failure answers with an error of the platform.
 //! - An answer is kept for `requests_kept`. If a message has made the request, it is kept as long as that message, too
 //!   (T14).
 //!

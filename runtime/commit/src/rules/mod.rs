@@ -4,7 +4,7 @@
 //! |---|---|
 //! | transactions | `attempt` (ids, verdicts), `lock` and `grace` (wait-die), `members` (participants), `ending` (outcomes) |
 //! | inboxes | `plan` (order, retries, dead letters), `fault` (the cause of a failure), `deaths` (poison messages) |
-//! | retried turns | `ids` (stable request ids), `retry` (what a call carries), `allowance` (a quota of stored answers) |
+//! | retried turns | `ids` (stable request ids), `retry` (what a call carries), `refunds` (errors that must stay), `allowance` (a quota of stored answers) |
 //! | queued saves | `queue` (order and failures), `group` (merging), `route` (which queue takes a transaction) |
 
 pub mod allowance;
@@ -19,6 +19,7 @@ pub mod lock;
 pub mod members;
 pub mod plan;
 pub mod queue;
+pub(crate) mod refunds;
 pub mod retry;
 pub mod route;
 #[cfg(test)]
