@@ -1,8 +1,8 @@
 //! Closes connections that flood a port with HTTP/2 control frames. h2 answers every PING and SETTINGS without a limit,
-//! so this module counts frames in the byte stream. h2 and its settings stop the other floods (rapid reset,
-//! CONTINUATION, streams). HTTP/1.1 connections, which `preface` may admit, have no frames to count.
+//! so this module counts frames in the byte stream. h2 and its settings stop the other floods
+//! (CONTINUATION, streams). HTTP/1.1 connections, which `preface` may admit, have no frames to count.
 //!
-//! The same scan feeds `goaway_filter`.
+//! The same scan feeds `goaway_filter` and `reset_limit`.
 
 use std::{
     future::Future as _,
@@ -22,9 +22,10 @@ use tonic::transport::server::Connected;
 use crate::grpc::{
     connection_limit::{Seat, Seats},
     goaway_filter::GoawayFilter,
-    http2::{CONTINUATION, DATA, FLAG_1, HEADER, HEADERS, PING, SETTINGS},
+    http2::{CONTINUATION, DATA, FLAG_1, HEADER, HEADERS, PING, RST_STREAM, SETTINGS},
     preface::PREFACE,
     rejects::{Reject, Rejects},
+    reset_limit::OwnResets,
 };
 
 /// Control frames a connection may send at once: far more than any client needs to open a thousand
@@ -56,6 +57,9 @@ struct Allowance {
     /// A HEADERS frame or HTTP/1.1 bytes have arrived since this flag was cleared.
     asked: bool,
     goaway_filter: GoawayFilter,
+    /// RST_STREAM frames that are not paid for yet.
+    resets: usize,
+    own_resets: OwnResets,
 }
 
 impl Allowance {
@@ -70,6 +74,8 @@ impl Allowance {
             written: 0,
             asked: false,
             goaway_filter: GoawayFilter::default(),
+            resets: 0,
+            own_resets: OwnResets::default(),
         }
     }
 
@@ -122,11 +128,18 @@ impl Allowance {
         if !counted {
             return true;
         }
+        match kind {
+            RST_STREAM => self.resets += 1,
+            PING => self.own_resets.expect_ack(ALIVE_BYTES),
+            SETTINGS => self.own_resets.expect_ack(HEADER),
+            _ => {}
+        }
         self.frames = self.frames.saturating_sub(1);
         self.frames > 0
     }
 
     fn wrote(&mut self, bytes: usize) {
+        self.own_resets.wrote(bytes);
         self.written += bytes as u64;
         let earned = self.written / BYTES_PER_FRAME;
         self.written %= BYTES_PER_FRAME;
@@ -197,6 +210,14 @@ impl<IO> Calm<IO> {
         self.second = None;
     }
 
+    /// Pays for the resets that were just read; false if they are too many for the port.
+    fn pay_for_resets(&mut self) -> bool {
+        // A timer's deadline tells the time of the runtime's clock, which a simulation controls.
+        let now = || tokio::time::sleep(Duration::ZERO).deadline();
+        let resets = std::mem::take(&mut self.allowance.resets);
+        resets == 0 || self.allowance.own_resets.spend(resets, &self.rejects.resets, now())
+    }
+
     fn flooded() -> io::Error {
         io::Error::new(io::ErrorKind::ConnectionAborted, Reject::Flood.to_string())
     }
@@ -215,7 +236,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Calm<IO> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
         self.refill(cx);
-        if self.allowance.read(&buf.filled()[before..]) {
+        if self.allowance.read(&buf.filled()[before..]) && self.pay_for_resets() {
             self.allowance.goaway_filter.hide(&mut buf.filled_mut()[before..]);
             if std::mem::take(&mut self.allowance.asked) {
                 self.seat.iter().for_each(Seat::note_request);

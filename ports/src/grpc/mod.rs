@@ -16,6 +16,7 @@ mod principal;
 mod reflection;
 mod rejects;
 mod repair;
+mod reset_limit;
 mod standard_services;
 pub mod timeout;
 

@@ -5,6 +5,8 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
+use crate::grpc::reset_limit::PortResets;
+
 /// Why a connection was turned away.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reject {
@@ -16,7 +18,7 @@ pub enum Reject {
     Http1,
     /// It began with something else.
     Garbage,
-    /// It exceeded the limit on control frames.
+    /// It exceeded the limit on control frames, or its port's limit on resets.
     Flood,
     /// The port was at its connection limit, and rejected the new connection or evicted an idle one.
     Full,
@@ -52,17 +54,18 @@ impl fmt::Display for Reject {
     }
 }
 
-/// One listener's counts of rejected connections.
+/// One listener's counts of rejected connections, and the allowance of resets that its connections share.
 #[derive(Debug)]
 pub struct Rejects {
     listener: &'static str,
     counts: [AtomicU64; Reject::ALL.len()],
+    pub(super) resets: PortResets,
 }
 
 impl Rejects {
     /// Starts at zero. `listener` names the port in the log.
     pub fn new(listener: &'static str) -> Self {
-        Self { listener, counts: Default::default() }
+        Self { listener, counts: Default::default(), resets: PortResets::default() }
     }
 
     /// How many connections were turned away for this reason.
