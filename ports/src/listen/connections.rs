@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures::{
-    Stream, StreamExt as _,
+    FutureExt as _, Stream, StreamExt as _,
     future::{Either, select},
 };
 use http::{Request, Response};
@@ -23,7 +23,10 @@ use hyper_util::{
 };
 use millet_core::limits;
 use millet_world::{Accepted, Incoming, Listener};
-use tokio::{sync::oneshot, task::JoinSet};
+use tokio::{
+    sync::oneshot,
+    task::{JoinSet, unconstrained},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::{body::Body, transport::server::Connected as _};
 use tower::{Service, ServiceExt as _};
@@ -35,6 +38,9 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// How long requests may go on after a connection reaches its age. Every call ends by then; a watcher reconnects.
 const DRAIN_TIMEOUT: Duration = limits::MAX_DEADLINE.saturating_add(Duration::from_secs(5));
+
+/// The most connections that a closing port still takes from its queue: Linux's default for the longest queue.
+const QUEUED: usize = 4096;
 
 /// Serves until `stop`; then open streams have `grace` to end.
 ///
@@ -71,7 +77,18 @@ pub async fn serve_accepted<S, E>(
     let (builder, seats, mut ages) =
         (protocol::builder(port.speaks), super::seats(port.speaks), Ages::new(port.age));
     {
-        let (mut connections, mut stop) = (pin!(connections), pin!(stop));
+        let (mut connections, mut stop) = (pin!(connections.fuse()), pin!(stop));
+        let (port, seats, builder, stopping) = (&port, &seats, &builder, &stopping);
+        let mut serve = move |open: &mut JoinSet<()>, accepted: Accepted| {
+            let from = accepted.connect_info();
+            let Some(admitted) = admit(port, seats, accepted) else { return };
+            let service = service.clone();
+            let answer = service_fn(move |mut request: Request<Received>| {
+                request.extensions_mut().insert(from);
+                service.clone().oneshot(request.map(Body::new))
+            });
+            open.spawn(connection(builder.clone(), admitted, answer, ages.next(), stopping.clone()));
+        };
         loop {
             let accepted = tokio::select! {
                 () = &mut stop => break,
@@ -83,19 +100,20 @@ pub async fn serve_accepted<S, E>(
                     continue;
                 }
             };
-            let accepted = match accepted {
-                Some(Ok(accepted)) => accepted,
-                Some(Err(_)) => continue,
+            match accepted {
+                Some(Ok(accepted)) => serve(&mut open, accepted),
+                Some(Err(_)) => {}
                 None => break,
-            };
-            let from = accepted.connect_info();
-            let Some(admitted) = admit(&port, &seats, accepted) else { continue };
-            let service = service.clone();
-            let answer = service_fn(move |mut request: Request<Received>| {
-                request.extensions_mut().insert(from);
-                service.clone().oneshot(request.map(Body::new))
-            });
-            open.spawn(connection(builder.clone(), admitted, answer, ages.next(), stopping.clone()));
+            }
+        }
+        // Closing resets the connections in the listener's queue, whose clients may have sent calls already (G3c).
+        if port.speaks == Some(Speaks::Calls) {
+            // This lets the runtime ask the system which sockets are ready.
+            tokio::task::yield_now().await;
+            let queued = || unconstrained(connections.next()).now_or_never().flatten();
+            for accepted in std::iter::from_fn(queued).take(QUEUED).flatten() {
+                serve(&mut open, accepted);
+            }
         }
     }
     stopping.cancel();
@@ -312,6 +330,34 @@ mod tests {
         };
         let both = tokio::time::timeout(DRAIN_TIMEOUT / 2, async { tokio::join!(serving, calling) });
         let ((), _still_open) = both.await.expect("the port ends by itself");
+    }
+
+    /// Shows G3c.
+    #[tokio::test]
+    async fn connections_that_wait_to_be_accepted_when_the_port_stops_are_served() {
+        let listener = OsNet.bind("127.0.0.1:0").await.expect("a free port");
+        let addr = listener.local_addr().expect("bound");
+        let queued = |request: &[u8]| {
+            let mut io = std::net::TcpStream::connect(addr).expect("connects");
+            std::io::Write::write_all(&mut io, request).expect("open");
+            io.set_nonblocking(true).expect("open");
+            TcpStream::from_std(io).expect("registered")
+        };
+        let grpc = queued(&[PREFACE, &frame(HEADERS, 5, 1, REQUEST)].concat());
+        let posts: Vec<_> = (0..20).map(|_| queued(b"POST / HTTP/1.1\r\nhost: a\r\n\r\n")).collect();
+        let service =
+            tower::service_fn(async |_: Request<Body>| Ok::<_, Infallible>(Response::new(Body::empty())));
+        let port = Port::new("test", Speaks::Calls);
+        let serving = serve_service(port, service, listener, async {}, DRAIN_TIMEOUT);
+        let calling = async {
+            next(&mut { grpc }, HEADERS, 5).await;
+            for mut post in posts {
+                let mut answer = String::new();
+                post.read_to_string(&mut answer).await.expect("no reset");
+                assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
+            }
+        };
+        tokio::join!(serving, calling);
     }
 
     #[test]

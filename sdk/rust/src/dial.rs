@@ -7,7 +7,7 @@ use millet_core::{Address, address, limits};
 use tonic::transport;
 
 use crate::{
-    Options, Tls,
+    Options, Tls, connect,
     endpoint::{Endpoint, is_loopback},
 };
 
@@ -68,9 +68,7 @@ pub(crate) fn endpoint(address: &str, options: &Options, tls: Option<&Tls>) -> R
     let endpoint = transport::Endpoint::from_shared(format!("http://{node}"))
         .map_err(|e| malformed(format!("is no address: {e}; write host:port")))?;
     let endpoint = endpoint
-        .connect_timeout(options.connect_timeout)
         .concurrency_limit(STREAMS)
-        .tcp_nodelay(true)
         .tcp_keepalive(Some(options.keepalive.max(SECOND)))
         .tcp_keepalive_interval(Some((options.keepalive / PROBES).max(SECOND)))
         .tcp_keepalive_retries(Some(PROBES))
@@ -85,7 +83,14 @@ pub(crate) fn endpoint(address: &str, options: &Options, tls: Option<&Tls>) -> R
         .keep_alive_timeout(options.keepalive)
         .keep_alive_while_idle(false);
     let is_exposed = tls.is_none() && !endpoint.uri().host().is_some_and(is_loopback);
-    let channel = tls.map_or_else(|| endpoint.connect_lazy(), |tls| tls.lazy(&endpoint));
+    let channel = match tls {
+        Some(tls) => tls.lazy_for_calls(&endpoint, options.connect_timeout),
+        None => {
+            let mut tcp = connect::tcp(&endpoint);
+            tcp.set_connect_timeout(Some(options.connect_timeout));
+            connect::lazy(&endpoint, tcp)
+        }
+    };
     let mut endpoint = Endpoint::new(address.to_owned(), channel);
     endpoint.is_exposed = is_exposed;
     Ok(endpoint)

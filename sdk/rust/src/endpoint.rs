@@ -8,6 +8,8 @@ use std::{
 pub use millet_core::address::is_loopback;
 use tonic::{Status, transport::Channel};
 
+use crate::connect::NotAccepted;
+
 /// After a failed connect an endpoint is passed over this many times while others are there: no clock is
 /// needed, and a busy client tries again sooner than an idle one.
 const PASSES: u32 = 64;
@@ -102,7 +104,8 @@ pub(crate) fn never_sent(status: &Status) -> Option<Unsent> {
     let mut source = status.source();
     while let Some(error) = source {
         if error.is::<tonic::ConnectError>() {
-            return Some(Unsent::Refused);
+            let was_closed = error.source().is_some_and(|cause| cause.is::<NotAccepted>());
+            return Some(if was_closed { Unsent::Closed } else { Unsent::Refused });
         }
         if error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled) {
             return Some(Unsent::Closed);

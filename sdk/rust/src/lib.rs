@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 
 mod client;
+mod connect;
 mod dial;
 mod endpoint;
 mod failure;

@@ -1,5 +1,7 @@
 //! Stands in for `tls` in a build without the feature `tls`.
 
+use std::time::Duration;
+
 use tonic::transport::{Channel, Endpoint};
 
 /// This build has no TLS, so there is no such value.
@@ -17,6 +19,10 @@ impl Tls {
 
     /// Cannot be called.
     pub fn lazy(&self, _: &Endpoint) -> Channel {
+        match *self {}
+    }
+
+    pub(crate) fn lazy_for_calls(&self, _: &Endpoint, _: Duration) -> Channel {
         match *self {}
     }
 }

@@ -1,9 +1,9 @@
 //! Connections that speak TLS: the node shows a certificate of a known authority that names its host. Who calls
 //! shows a token, not a certificate.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
-use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
+use hyper_util::rt::TokioIo;
 use millet_core::text;
 use rustls::{
     CertificateError, ClientConfig, Error, RootCertStore,
@@ -13,7 +13,9 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{Channel, Endpoint, Uri};
-use tower::Service;
+use tower::{Service, ServiceExt as _};
+
+use crate::connect;
 
 /// The authorities whose certificates are taken. Cheap to clone.
 #[derive(Clone)]
@@ -52,6 +54,14 @@ impl Tls {
         endpoint.connect_with_connector_lazy(self.connector(endpoint))
     }
 
+    /// As [`Tls::lazy`], but calls wait until the node has accepted the connection. `limit` is for the handshakes.
+    pub(crate) fn lazy_for_calls(&self, endpoint: &Endpoint, limit: Duration) -> Channel {
+        let limited = move |connecting: Connecting| {
+            Box::pin(async move { tokio::time::timeout(limit, connecting).await? }) as Connecting
+        };
+        connect::lazy(endpoint, self.connector(endpoint).map_future(limited))
+    }
+
     /// A channel that is connected now.
     ///
     /// # Errors
@@ -65,14 +75,8 @@ impl Tls {
     fn connector(
         &self,
         endpoint: &Endpoint,
-    ) -> impl Service<Uri, Response = Connection, Error = io::Error, Future = Connecting> + Send + 'static
-    {
-        let mut tcp = HttpConnector::new();
-        tcp.set_nodelay(true);
-        // These belong to the connector that the endpoint would have made.
-        tcp.set_keepalive(endpoint.get_tcp_keepalive());
-        tcp.set_keepalive_interval(endpoint.get_tcp_keepalive_interval());
-        tcp.set_keepalive_retries(endpoint.get_tcp_keepalive_retries());
+    ) -> impl Service<Uri, Response = Connection, Error = io::Error, Future = Connecting> + Send + use<> {
+        let tcp = connect::tcp(endpoint);
         let tls = TlsConnector::from(self.0.clone());
         tower::service_fn(move |uri: Uri| {
             let (mut tcp, tls) = (tcp.clone(), tls.clone());

@@ -1,9 +1,12 @@
 //! What a connection that a leaving node ends means for the calls on it, against the real HTTP/2 client:
 //! `never_sent` rests on the errors that h2 gives, and an upgrade of it must not change them silently.
 
-use std::time::Duration;
+use std::{
+    io::{Read as _, Write as _},
+    time::Duration,
+};
 
-use crate::node::{HEADERS, answer, client, frame};
+use crate::node::{HEADERS, SETTINGS, answer, client, frame};
 use millet_client::Client;
 use millet_core::Ran;
 use tokio::{io::AsyncWriteExt as _, net::TcpListener, sync::oneshot};
@@ -63,6 +66,39 @@ async fn g3_a_call_that_a_leaving_node_did_not_take_goes_on_over_another_connect
         (leaving, next)
     });
     let answer = client_of.call_json("test.Echo", "1", "say", "{}", Duration::from_secs(10)).await;
+    assert_eq!(answer.as_deref(), Ok("{}"));
+    nodes.await.expect("both were asked");
+}
+
+/// A port that closes resets the connections in its queue, as closing one with unread bytes does. The paused clock stands
+/// still while the blocking task runs, so no load ends the client's wait for the first byte.
+#[tokio::test(start_paused = true)]
+async fn g3_a_call_on_a_connection_that_was_never_accepted_goes_on_over_another() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("bound");
+    let caller = Client::connect([address.to_string()]).expect("an address");
+    let (end, ended) = oneshot::channel::<()>();
+    let nodes = tokio::task::spawn_blocking(move || {
+        let (leaving, _) = listener.accept().expect("a client");
+        leaving.peek(&mut [0]).expect("it has written");
+        drop(leaving);
+        let (mut next, _) = listener.accept().expect("it comes again");
+        next.read_exact(&mut [0; 24]).expect("a preface");
+        next.write_all(SETTINGS).expect("written");
+        let mut head = [0; 9];
+        while head[3] != HEADERS {
+            next.read_exact(&mut head).expect("a frame");
+            next.read_exact(&mut vec![0; usize::from(head[1]) * 256 + usize::from(head[2])]).expect("whole");
+        }
+        next.write_all(&answer(1)).expect("written");
+        _ = ended.blocking_recv();
+    });
+    let answer = caller.call_json("test.Echo", "1", "say", "{}", Duration::from_secs(10)).await;
+    drop(end);
+    if answer.is_err() {
+        // The stand-in still waits for its second client.
+        drop(std::net::TcpStream::connect(address));
+    }
     assert_eq!(answer.as_deref(), Ok("{}"));
     nodes.await.expect("both were asked");
 }
