@@ -228,6 +228,12 @@ impl Owners for Directory {
         self.view().sessions().filter(declares).map(|s| (s.node.id, s.id)).collect()
     }
 
+    fn hosts_of_other_versions(&self, ty: &GrainType, like: SessionId) -> Vec<SessionId> {
+        let view = self.view();
+        let versions = |session| view.offer(session, ty).versions;
+        view.eligible(ty).map(|host| host.id).filter(|host| versions(*host) != versions(like)).collect()
+    }
+
     fn elsewhere(&self, grain: &GrainId, avoid: &[SessionId]) -> Option<SessionId> {
         let mine = self.living_session()?;
         let avoid = &[avoid, &[mine]].concat();

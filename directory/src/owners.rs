@@ -236,6 +236,11 @@ pub trait Owners: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The hosts of a type that do not serve the same versions of it as `like`.
+    fn hosts_of_other_versions(&self, _ty: &GrainType, _like: SessionId) -> Vec<SessionId> {
+        Vec::new()
+    }
+
     /// The session that placement chooses for a grain that leaves this node, other than those in `avoid`.
     fn elsewhere(&self, _grain: &GrainId, _avoid: &[SessionId]) -> Option<SessionId> {
         None

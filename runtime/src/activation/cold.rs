@@ -200,6 +200,8 @@ pub(crate) struct Destination {
     pub(crate) to: SessionId,
     /// The move only evens out load: a grain with spawned work stays.
     pub(crate) is_optional: bool,
+    /// A call waits for a version that `to` serves: the grain goes only to a host with the same versions.
+    pub(crate) is_for_version: bool,
     /// Receives the result of the handover. Dropped if the activation ends for another reason.
     pub(crate) told: oneshot::Sender<HandedTo>,
 }
@@ -208,8 +210,9 @@ impl Activation {
     pub(crate) fn set_destination(&self, to: Destination) {
         self.inner.lock().cold().destination = Some(to);
     }
-    pub(crate) fn destination(&self) -> Option<SessionId> {
-        Some(self.inner.lock().cold.as_ref()?.destination.as_ref()?.to)
+    /// Where it moves, and [`Destination::is_for_version`].
+    pub(crate) fn destination(&self) -> Option<(SessionId, bool)> {
+        self.inner.lock().cold.as_ref()?.destination.as_ref().map(|d| (d.to, d.is_for_version))
     }
     pub(crate) fn redirect(&self, to: SessionId) {
         self.inner.lock().cold().destination.iter_mut().for_each(|destination| destination.to = to);

@@ -50,7 +50,13 @@ impl AnyCtx {
     fn move_to(&self, to: Option<SessionId>) -> bool {
         let (act, told) = (&self.act, oneshot::channel().0);
         act.host.options.has_leases()
-            && to
-                .is_some_and(|to| act.push_system(System::Move(Destination { to, told, is_optional: false })))
+            && to.is_some_and(|to| {
+                act.push_system(System::Move(Destination {
+                    to,
+                    told,
+                    is_optional: false,
+                    is_for_version: false,
+                }))
+            })
     }
 }

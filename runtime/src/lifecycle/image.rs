@@ -49,9 +49,9 @@ struct PackedState {
 
 /// Sends the image of an activation that has ended in good order. If its destination refuses, the grain goes to another.
 pub(super) async fn send(act: &Arc<Activation>, g: &mut dyn AnyGrain, timers: Vec<PackedTimer>) {
-    let Some(wanted) = act.destination() else { return };
+    let Some((wanted, is_for_version)) = act.destination() else { return };
     let sent = match hook(|| pack(act, g, timers)) {
-        Ok(image) => offer(act, image, wanted).await,
+        Ok(image) => offer(act, image, wanted, is_for_version).await,
         Err(why) => Err(why),
     };
     match sent {
@@ -91,9 +91,16 @@ fn pack(act: &Arc<Activation>, g: &mut dyn AnyGrain, timers: Vec<PackedTimer>) -
 }
 
 /// Returns the session that has taken the image.
-async fn offer(act: &Activation, image: Bytes, mut to: SessionId) -> Result<SessionId, String> {
+async fn offer(
+    act: &Activation,
+    image: Bytes,
+    mut to: SessionId,
+    is_for_version: bool,
+) -> Result<SessionId, String> {
     let (deps, grain) = (&act.host.deps, act.id());
     let (until, mut refused) = (deps.clock.boottime().after(SEND_WITHIN), Vec::new());
+    // Another host of this build would take the image, and the call that waits would have to move the grain again.
+    let unfit = if is_for_version { deps.owners.hosts_of_other_versions(&grain.ty, to) } else { Vec::new() };
     while act.may_leave(until).await {
         let call = NodeCall::Image { grain: grain.clone(), image: image.clone() };
         let Err(error) = deps.owners.ask_node(to, call, until.since(deps.clock.boottime())).await else {
@@ -101,7 +108,7 @@ async fn offer(act: &Activation, image: Bytes, mut to: SessionId) -> Result<Sess
         };
         refused.push(to);
         let may_go_on = refused.len() < TRIES && deps.clock.boottime() < until;
-        match deps.owners.elsewhere(&grain, &refused).filter(|_| may_go_on) {
+        match deps.owners.elsewhere(&grain, &[&refused[..], &unfit[..]].concat()).filter(|_| may_go_on) {
             Some(next) => to = next,
             None => return Err(format!("{to} has not taken its image: {error}")),
         }

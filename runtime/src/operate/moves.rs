@@ -6,7 +6,7 @@ use futures::{StreamExt as _, future::join_all, stream};
 use millet_core::{BootTime, GrainId, GrainType, NodeId, SessionId, limits};
 use millet_directory::{Host, NodeCall, Placement, Residents as _, placement::even_out};
 
-use super::steer::hand_over;
+use super::steer::{MoveFor, hand_over};
 use crate::{Runtime, activation::host};
 
 /// How long a round of evening out waits for a node's answer, and for its moves. Those that take longer still happen.
@@ -97,7 +97,10 @@ impl Runtime {
         self.deps.counters.rebalance_planned.add(moves.len() as u64);
         if !is_dry_run {
             self.expect_loads(&planned);
-            join_all(moves.into_iter().map(|(host, key, to)| hand_over(host, &key, to, ROUND, true))).await;
+            join_all(
+                moves.into_iter().map(|(host, key, to)| hand_over(host, &key, to, ROUND, MoveFor::Balance)),
+            )
+            .await;
         }
         planned
     }

@@ -13,7 +13,7 @@ use millet_core::{
 };
 use millet_directory::{NodeCall, Placement};
 
-use super::steer::hand_over;
+use super::steer::{MoveFor, hand_over};
 use crate::{Runtime, activation::host::Host, deps::Deps};
 
 /// An image's grain is woken after each of these times, in case its old node could not ask for that. Then the image is
@@ -53,7 +53,9 @@ impl Runtime {
                 // This node may hold the lease unused, and only an activation gives a lease away.
                 host.wake_unless_failing(&grain.key);
                 let limit = envelope.deadline.since(self.deps.clock.boottime());
-                return Ok(hand_over(host, &grain.key, to, limit, false).map(|_| Bytes::new()).boxed());
+                return Ok(hand_over(host, &grain.key, to, limit, MoveFor::Version)
+                    .map(|_| Bytes::new())
+                    .boxed());
             }
         };
         Ok(ready(answer).boxed())

@@ -65,7 +65,7 @@ impl Runtime {
         if !host.options.has_leases() {
             return Migrated::Sharded;
         }
-        hand_over(host, &grain.key, to, limit, false).await
+        hand_over(host, &grain.key, to, limit, MoveFor::Request).await
     }
 
     /// Ends all activations of a type whose shards are about to move. Returns how many are left at `until`.
@@ -83,16 +83,28 @@ impl Runtime {
     }
 }
 
+/// Why a grain moves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MoveFor {
+    /// An operator has asked for it.
+    Request,
+    /// It evens out load.
+    Balance,
+    /// A call needs a version that this node does not serve.
+    Version,
+}
+
 /// Asks a grain to move at once; the future waits for the result.
 pub(super) fn hand_over(
     host: &Host,
     key: &Key,
     to: SessionId,
     limit: Duration,
-    is_optional: bool,
+    why: MoveFor,
 ) -> impl Future<Output = Migrated> + Send + use<> {
     let (told, handed) = oneshot::channel();
-    let is_active = host.move_one(key, Destination { to, told, is_optional });
+    let (is_optional, is_for_version) = (why == MoveFor::Balance, why == MoveFor::Version);
+    let is_active = host.move_one(key, Destination { to, told, is_optional, is_for_version });
     async move {
         match tokio::time::timeout(limit, handed).await {
             _ if !is_active => Migrated::NotActive,

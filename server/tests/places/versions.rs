@@ -54,6 +54,7 @@ build!(old, "test.Purse", GrainOptions::default(), [millet::migrates!(calls);], 
 build!(old_sharded, "test.Purses", GrainOptions::sharded(4), [], []);
 build!(new_sharded, "test.Purses", GrainOptions::sharded(4).versions(1..=2), [], [bonus]);
 build!(new, "test.Purse", GrainOptions::default().versions(1..=2), [millet::migrates!(calls);], [bonus]);
+build!(forgetful, "test.Purse", GrainOptions::default().versions(1..=2), [], [bonus]);
 
 /// Two old nodes, a new one, and a new caller that hosts nothing.
 async fn mixed() -> Cluster {
@@ -108,4 +109,18 @@ async fn after_a_rollback_old_callers_go_on_and_new_ones_are_told_what_is_missin
     assert!(said(by_new.bonus().await).contains("no node serves version 2 of test.Purse"));
     cluster.add_with(|node| node.grain::<new::Purse>()).await.expect("starts");
     assert_eq!(by_new.bonus().await, Ok(7), "the old node has kept the field");
+}
+
+/// The new host refuses the grain's memory, and the other old host would take it.
+/// Shows G3c.
+#[tokio::test(start_paused = true)]
+async fn a_build_that_raises_its_version_and_no_longer_migrates_gets_the_grain_without_its_memory() {
+    let mut cluster = Cluster::start(0, |node| node).await.expect("starts");
+    for _ in 0..2 {
+        cluster.add_with(|node| node.grain::<old::Purse>()).await.expect("starts");
+    }
+    cluster.add_with(|node| node.grain::<forgetful::Purse>()).await.expect("starts");
+    let (old, new) = (cluster.node(0), cluster.node(2));
+    assert_eq!(old.get::<old::PurseService>(1).add(10).await, Ok((old.id(), 10, 1)));
+    assert_eq!(new.get::<forgetful::PurseService>(1).add(10, 7).await, Ok((new.id(), 20, 1)));
 }
