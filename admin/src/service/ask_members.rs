@@ -133,3 +133,11 @@ pub(super) fn refused(e: MetaError) -> Status {
         }
     }
 }
+
+/// As [`refused`], for a command with a revision.
+pub(super) fn refused_by(leader: &SteerClient, e: MetaError) -> Status {
+    match e {
+        MetaError::Refused(why) if leader.is_outdated() => Status::aborted(why),
+        e => refused(e),
+    }
+}

@@ -8,7 +8,7 @@ use millet_proto::{
 };
 use tonic::{Request, Status};
 
-use super::{Admin, ask_members::refused, pins::Pins, write::WriteRequest};
+use super::{Admin, ask_members::refused_by, pins::Pins, write::WriteRequest};
 
 /// Adds the stored labels to `nodes`. Returns a note if the labels could not be read.
 pub(super) fn note(nodes: &mut [NodeState], pins: Result<Pins, Status>) -> Vec<String> {
@@ -33,7 +33,8 @@ pub(super) async fn label(
     let (acting, options) = (admin.clone(), asking.options.clone());
     let act = async move {
         let (name, steps) = plan(&acting, &message, options.if_revision).await?;
-        acting.steer()?.label(name, message.changes, options.dry_run).await.map_err(refused)?;
+        let leader = acting.steer()?.if_revision(options.if_revision);
+        leader.label(name, message.changes, options.dry_run).await.map_err(|e| refused_by(&leader, e))?;
         Ok(steps)
     };
     admin.write_or_plan(asking, act).await

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 
 use super::{
     Admin,
-    ask_members::{no_member, refused, type_of},
+    ask_members::{no_member, refused, refused_by, type_of},
     moves::{ShardMove, handed_over},
     write::WriteRequest,
 };
@@ -91,7 +91,8 @@ pub(super) async fn pin(
     let acting = admin.clone();
     let act = async move {
         let (wish, mut steps) = pin_plan(&acting, &message, if_revision).await?;
-        acting.steer()?.pin(&wish.ty, wish.shard, Some(wish.to), false).await.map_err(refused)?;
+        let leader = acting.steer()?.if_revision(if_revision);
+        leader.pin(&wish.ty, wish.shard, Some(wish.to), false).await.map_err(|e| refused_by(&leader, e))?;
         // The pin stays even if the first hand-over fails. The leader retries.
         if let Err(status) = handed_over(&acting, &wish).await {
             steps.push(format!("it is not there yet, and is asked for again: {}", status.message()));
@@ -136,7 +137,8 @@ pub(super) async fn unpin(
     let (acting, options) = (admin.clone(), asking.options.clone());
     let act = async move {
         let (ty, shard, steps) = unpin_plan(&acting, &message, options.if_revision).await?;
-        acting.steer()?.pin(&ty, shard, None, options.dry_run).await.map_err(refused)?;
+        let leader = acting.steer()?.if_revision(options.if_revision);
+        leader.pin(&ty, shard, None, options.dry_run).await.map_err(|e| refused_by(&leader, e))?;
         Ok(steps)
     };
     admin.write_or_plan(asking, act).await

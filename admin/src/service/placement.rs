@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Admin, Answer,
-    ask_members::{grain_of, refused, type_of},
+    ask_members::{grain_of, refused_by, type_of},
     moves::{ShardMove, handed_over},
     write::WriteRequest,
 };
@@ -133,16 +133,19 @@ impl PlacementService for Service {
         let admin = &self.0;
         let result = if asking.options.dry_run {
             let wish = ShardMove::of_move(admin, &message, asking.options.if_revision)?;
-            let steer = admin.steer()?;
-            steer.move_shard(&wish.ty, wish.shard, wish.to, true).await.map_err(refused)?;
+            let steer = admin.steer()?.if_revision(asking.options.if_revision);
+            steer.move_shard(&wish.ty, wish.shard, wish.to, true).await.map_err(|e| refused_by(&steer, e))?;
             admin.planned(&asking, wish.steps)?
         } else {
             let (acting, if_revision) = (admin.clone(), asking.options.if_revision);
             // Plan inside the write: by the time of a repeated request, the shard has moved.
             let act = async move {
                 let wish = ShardMove::of_move(&acting, &message, if_revision)?;
-                let steer = acting.steer()?;
-                steer.move_shard(&wish.ty, wish.shard, wish.to, false).await.map_err(refused)?;
+                let steer = acting.steer()?.if_revision(if_revision);
+                steer
+                    .move_shard(&wish.ty, wish.shard, wish.to, false)
+                    .await
+                    .map_err(|e| refused_by(&steer, e))?;
                 handed_over(&acting, &wish).await?;
                 Ok(wish.steps)
             };

@@ -17,7 +17,7 @@ use tonic::{Code, Request, Status};
 
 use super::{
     Admin,
-    ask_members::{refused, type_of},
+    ask_members::{refused_by, type_of},
     peers::AT_ONCE,
     write::WriteRequest,
 };
@@ -77,7 +77,8 @@ impl Change {
             let grants = (0..from).filter_map(|n| view.shard(&ty, ShardId(n)).holder());
             Admin::unless_newer(if_revision, grants.map(|(_, grant)| grant.index).max().unwrap_or(0))?;
         }
-        Ok(Self { leader: admin.steer()?, admin, ty, generation: row.generation, from, to: request.shards })
+        let leader = admin.steer()?.if_revision(if_revision);
+        Ok(Self { leader, admin, ty, generation: row.generation, from, to: request.shards })
     }
 
     fn steps(&self) -> Vec<String> {
@@ -95,7 +96,7 @@ impl Change {
     /// Whether the change is under way or done, or else why it would be refused.
     async fn check(&self) -> Result<bool, Status> {
         let has_begun = self.ask_leader(true).await;
-        if matches!(has_begun, Ok(true)) {
+        if matches!(has_begun, Ok(true)) || self.leader.is_outdated() {
             return has_begun;
         }
         // An old leader does not know the request. The nodes' refusal names it.
@@ -111,7 +112,7 @@ impl Change {
     async fn carry_out(&self) -> Result<(), Status> {
         for _ in 1..ATTEMPTS {
             match self.attempt().await {
-                Err(status) if status.code() != Code::FailedPrecondition => {
+                Err(status) if status.code() != Code::FailedPrecondition && !self.leader.is_outdated() => {
                     tracing::warn!(ty = %self.ty, why = status.message(), "its shards have not changed; trying again");
                     tokio::time::sleep(BETWEEN_ATTEMPTS).await;
                 }
@@ -151,7 +152,8 @@ impl Change {
     }
 
     async fn ask_leader(&self, only_check: bool) -> Result<bool, Status> {
-        self.leader.reshard(&self.ty, self.generation, self.to, only_check).await.map_err(refused)
+        let has_begun = self.leader.reshard(&self.ty, self.generation, self.to, only_check).await;
+        has_begun.map_err(|e| refused_by(&self.leader, e))
     }
 
     /// Returns whether an owner has checked its stores.

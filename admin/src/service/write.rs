@@ -2,9 +2,10 @@
 
 use std::{future::Future, net::SocketAddr, sync::Arc, time::Duration};
 
-use millet_core::BoxFuture;
+use millet_core::{BoxFuture, GrainId};
 use millet_ports::security::Bearer;
 use millet_proto::admin::{OperationRecord, WriteOptions, WriteResult};
+use millet_raft_meta::client::outdated;
 use prost::Name;
 use tonic::{Extensions, Request, Status};
 use xxhash_rust::xxh3::xxh3_64;
@@ -114,6 +115,15 @@ impl Admin {
         Err(Status::aborted(format!(
             "it changed at revision {changed}, after {wanted}: look again, and decide anew"
         )))
+    }
+
+    /// The check of `if_revision` at a grain's owner. The write must follow it without a wait in between.
+    pub(super) fn unless_granted_after(&self, grain: &GrainId, wanted: u64) -> Result<(), Status> {
+        if wanted != 0 && self.runtime()?.is_granted_after(grain, wanted) {
+            Err(outdated(wanted))
+        } else {
+            Ok(())
+        }
     }
 
     /// Waits briefly until this node's view has reached a revision that was read from the members. Answers carry the

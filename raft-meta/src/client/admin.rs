@@ -1,15 +1,18 @@
 //! Sends administrators' commands from a node to the metadata leader.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use millet_core::{GrainType, SessionId, ShardId};
 use millet_proto::{
     admin::LabelChange,
     wire::{self, steer_client::SteerClient as Wire},
 };
-use tonic::{Response, Status, transport::Channel};
+use tonic::{Request, Response, Status, transport::Channel};
 
 use super::{
     MetaError,
     channels::{Channels, Failure, attempt_timeout, backoff},
+    condition::{conditional, is_outdated},
 };
 use crate::Dial;
 
@@ -32,12 +35,29 @@ pub struct Moving {
 /// Sends administrators' commands to any member, which forwards them to the leader.
 pub struct SteerClient {
     channels: Channels,
+    if_revision: u64,
+    is_outdated: AtomicBool,
 }
 
 impl SteerClient {
     /// Connects when first used. `members`: addresses of metadata members, at least one.
     pub fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
-        Self { channels: Channels::new(cluster, members, dial) }
+        Self {
+            channels: Channels::new(cluster, members, dial),
+            if_revision: 0,
+            is_outdated: AtomicBool::new(false),
+        }
+    }
+
+    /// Has the leader refuse a move, a pin, a label or a reshard whose target has changed after `revision`. 0 is no condition.
+    #[must_use]
+    pub fn if_revision(self, revision: u64) -> Self {
+        Self { if_revision: revision, ..self }
+    }
+
+    /// Whether the leader has refused a command because of [`SteerClient::if_revision`].
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated.load(Ordering::Relaxed)
     }
 
     /// Stops the renewal of a session (a dry run with `only_check`), and returns its time to live in milliseconds. A
@@ -148,7 +168,7 @@ impl SteerClient {
     async fn ask<Q: Clone, T, F>(
         &self,
         message: Q,
-        send: impl Fn(Channel, Q) -> F,
+        send: impl Fn(Channel, Request<Q>) -> F,
         may_repeat: bool,
     ) -> Result<T, MetaError>
     where
@@ -158,10 +178,15 @@ impl SteerClient {
         for n in 1..=ATTEMPTS {
             let member = self.channels.leader();
             let channel = self.channels.channel(member)?;
-            match tokio::time::timeout(attempt_timeout(n), send(channel, message.clone())).await {
+            let request = conditional(Request::new(message.clone()), self.if_revision);
+            match tokio::time::timeout(attempt_timeout(n), send(channel, request)).await {
                 Ok(Ok(answer)) => {
                     self.channels.hint(member, answer.metadata());
                     return Ok(answer.into_inner());
+                }
+                Ok(Err(status)) if is_outdated(&status) => {
+                    self.is_outdated.store(true, Ordering::Relaxed);
+                    return Err(MetaError::Refused(status.message().to_owned()));
                 }
                 Ok(Err(status)) => {
                     last = Failure::of(&status);

@@ -24,6 +24,7 @@
 mod admin;
 mod batch;
 mod channels;
+mod condition;
 mod keeper;
 mod leases;
 mod state;
@@ -34,6 +35,7 @@ use millet_core::world::Spawner;
 
 pub use admin::{Moving, SteerClient};
 pub(crate) use channels::never_connected;
+pub use condition::{condition_of, conditional, outdated};
 pub use keeper::KeeperClient;
 pub use leases::{MetaClient, Watch};
 pub use millet_core::lease::{Acquired, MetaError};

@@ -88,6 +88,14 @@ pub(super) fn change_of(reply: Reply) -> Result<MemberChange, MemberError> {
     }
 }
 
+/// Refuses a request whose revision `since` is older than `last`, at which the last change began. 0 is no condition.
+fn unless_changed(last: u64, since: u64) -> Result<(), MemberError> {
+    if since == 0 || last <= since {
+        return Ok(());
+    }
+    Err(refused(format!("members changed at revision {last}, after {since}: look again, and decide anew")))
+}
+
 fn subject(change: &MemberChange) -> BegunChange {
     let member = change.add.as_ref().map(|(id, _)| *id).or(change.remove).unwrap_or(0);
     BegunChange { change: change.id, member }
@@ -104,7 +112,7 @@ impl Running {
         loop {
             let action = self.decide(membership, &request).await?;
             tries -= 1;
-            match self.take(action).await {
+            match self.take(action, request.if_revision).await {
                 // The coordinator was permitted a step meanwhile. The groups show whether it took effect.
                 Err(MemberError::Refused(_)) if tries > 0 => {}
                 taken => return taken,
@@ -112,20 +120,34 @@ impl Running {
         }
     }
 
-    async fn take(&self, action: Action) -> Result<BegunChange, MemberError> {
+    pub(super) async fn take(&self, action: Action, since: u64) -> Result<BegunChange, MemberError> {
         match action {
             Action::Cancel(change) => self.note(MemberStep::Cancel { id: change.id }).await,
             Action::GiveUp(_, views, give_up) => {
                 self.fence(&views).await.map_err(|why| MemberError::Unavailable(format!("{why}; repeat")))?;
                 self.note(give_up).await
             }
-            Action::GoOn(begin) => self.note(begin).await,
+            Action::GoOn(begin) => self.note_unless_changed(begin, since).await,
             Action::Done(member) => Ok(BegunChange { change: 0, member }),
             Action::Begin(begin, _) => {
                 self.raise_level().await?;
-                self.note(begin).await
+                self.note_unless_changed(begin, since).await
             }
         }
+    }
+
+    /// Commits the first step of a change, unless another has begun after `since`: deciding has waited for other members.
+    async fn note_unless_changed(&self, begin: MemberStep, since: u64) -> Result<BegunChange, MemberError> {
+        let _only_one = self.beginning.acquire().await;
+        {
+            let machine = self.machine.read();
+            if let Err(outdated) = unless_changed(machine.last_member_change(), since) {
+                // A retry joins its change. It proposes nothing, because that change could end first.
+                machine.member_change().ok_or(outdated)?;
+                return change_of(machine.weigh_member_step(begin)).map(|change| subject(&change));
+            }
+        }
+        self.note(begin).await
     }
 
     /// Checks that every member's build understands the request. Call it before forwarding: an older build would ignore
@@ -165,13 +187,7 @@ impl Running {
         if let Some(member) = already(&views, request, standby).filter(|id| *id <= above) {
             return Ok(Action::Done(member));
         }
-        let last = self.machine.read().last_member_change();
-        if request.if_revision != 0 && last > request.if_revision {
-            let since = request.if_revision;
-            return Err(refused(format!(
-                "members changed at revision {last}, after {since}: look again, and decide anew"
-            )));
-        }
+        unless_changed(self.machine.read().last_member_change(), request.if_revision)?;
         if request.add.is_none() {
             self.probe(&mut views).await;
         }

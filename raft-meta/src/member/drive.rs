@@ -18,8 +18,8 @@ use tokio::{
     time::MissedTickBehavior,
 };
 
-use admin::PendingAdmin;
 pub(crate) use admin::{AdminCommand, AdminError};
+use admin::{Gate, PendingAdmin};
 
 use super::progress::Progress;
 use crate::{
@@ -70,6 +70,8 @@ enum Outcome {
     Initialized(Applied),
     Decided(Applied),
     PendingAdmin(PendingAdmin, Applied),
+    /// An empty entry behind an administrator's proposal that has timed out.
+    Settled(Applied),
     Swept(Applied),
 }
 
@@ -91,6 +93,7 @@ struct Term {
     initializing: bool,
     deciding: bool,
     sweeping: bool,
+    gate: Gate,
 }
 
 impl Driver {
@@ -163,7 +166,7 @@ impl Driver {
                     Some(keepalive) => self.offer(&mut term, keepalive),
                     None => return false,
                 },
-                steer = self.admin_commands.recv() => match steer {
+                steer = self.admin_commands.recv(), if term.gate == Gate::Open => match steer {
                     Some(steer) => self.steer(&mut term, steer, &in_flight),
                     None => return false,
                 },
@@ -184,6 +187,10 @@ impl Driver {
         term.ticks = term.ticks.saturating_add(1);
         while let Ok(keepalive) = self.keepalives.try_recv() {
             self.offer(term, keepalive);
+        }
+        if term.gate == Gate::Unsure {
+            term.gate = Gate::Proposing;
+            in_flight.push(self.propose(term.number, Command::ShardDecisions(Vec::new()), Outcome::Settled));
         }
         let (made, sessions, dead_rows) = {
             let machine = self.machine.read();
@@ -276,7 +283,11 @@ impl Driver {
                 term.deciding = false;
                 tracing::debug!(?applied, "shard decisions");
             }
-            Outcome::PendingAdmin(steered, applied) => steered.finished(term, applied, self.clock.boottime()),
+            Outcome::PendingAdmin(steered, applied) => {
+                term.gate = Gate::after(&applied);
+                steered.finished(term, applied, self.clock.boottime());
+            }
+            Outcome::Settled(applied) => term.gate = Gate::after(&applied),
             Outcome::Swept(applied) => {
                 term.sweeping = false;
                 tracing::debug!(?applied, "sweep");
@@ -299,6 +310,7 @@ impl Term {
             initializing: false,
             deciding: false,
             sweeping: false,
+            gate: Gate::Open,
         }
     }
 }

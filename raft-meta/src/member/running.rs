@@ -59,6 +59,8 @@ pub(crate) struct Running {
     pub(crate) record: Arc<Record>,
     pub(crate) keepalives: mpsc::Sender<KeepaliveIn>,
     pub(crate) admin_commands: mpsc::Sender<AdminCommand>,
+    /// Held from the last check of a change of members until it is committed.
+    pub(super) beginning: Semaphore,
     /// Bounds proposals of nodes' batches.
     pub(crate) in_flight: Semaphore,
     /// The same for the `state` group.
@@ -158,6 +160,7 @@ impl Running {
             record,
             keepalives,
             admin_commands,
+            beginning: Semaphore::new(1),
             in_flight: Semaphore::new(IN_FLIGHT),
             state_in_flight: Semaphore::new(IN_FLIGHT),
             reader,

@@ -10,6 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::{forward::at_leader, not_done, refused};
 use crate::{
+    client::{condition_of, conditional, outdated},
     leader::Steering,
     machine::{Decision, Labelling, Resharding, ShardSet},
     member::{self, AdminError, Running, Shared},
@@ -43,6 +44,7 @@ async fn ask<T>(
 pub(crate) fn admin_status(why: AdminError) -> Status {
     match why {
         AdminError::Refused(why) => Status::failed_precondition(why),
+        AdminError::Outdated(since) => outdated(since),
         AdminError::Proposed(ProposeError::Unknown(why)) => {
             Status::unavailable(format!("outcome unknown: {why}; repeat"))
         }
@@ -62,24 +64,32 @@ fn grain_type(name: &str) -> Result<GrainType, Status> {
     })
 }
 
-async fn shard(running: &Running, r: wire::SteerShardRequest) -> Result<wire::SteeredShard, Status> {
+async fn shard(
+    running: &Running,
+    r: wire::SteerShardRequest,
+    since: u64,
+) -> Result<wire::SteeredShard, Status> {
     let ty = grain_type(&r.r#type)?;
     let wish = Steering { ty, shard: ShardId(r.shard), to: SessionId(r.to), only_check: r.only_check };
-    ask(running, |to| member::AdminCommand::Shard { wish, to }).await?;
+    ask(running, |to| member::AdminCommand::Shard { wish, since, to }).await?;
     Ok(wire::SteeredShard {})
 }
 
-async fn pin(running: &Running, r: wire::SteerPinRequest) -> Result<wire::SteeredPin, Status> {
+async fn pin(running: &Running, r: wire::SteerPinRequest, since: u64) -> Result<wire::SteeredPin, Status> {
     let (ty, shard, only_check) = (grain_type(&r.r#type)?, ShardId(r.shard), r.only_check);
     let node = (r.to != 0).then_some(SessionId(r.to));
-    ask(running, |to| member::AdminCommand::Pin { ty, shard, node, only_check, to }).await?;
+    ask(running, |to| member::AdminCommand::Pin { ty, shard, node, only_check, since, to }).await?;
     Ok(wire::SteeredPin {})
 }
 
-async fn label(running: &Running, r: wire::SteerLabelRequest) -> Result<wire::SteeredLabel, Status> {
+async fn label(
+    running: &Running,
+    r: wire::SteerLabelRequest,
+    since: u64,
+) -> Result<wire::SteeredLabel, Status> {
     let changes = r.changes.into_iter().map(|change| (change.key, change.value)).collect();
     let labelling = Labelling::new(r.node, changes).map_err(Status::invalid_argument)?;
-    ask(running, |to| member::AdminCommand::Label { labelling, only_check: r.only_check, to }).await?;
+    ask(running, |to| member::AdminCommand::Label { labelling, only_check: r.only_check, since, to }).await?;
     Ok(wire::SteeredLabel {})
 }
 
@@ -104,9 +114,13 @@ async fn rebalance(
     Ok(wire::SteeredRebalance { moves: plan.into_iter().filter_map(told).collect() })
 }
 
-async fn reshard(running: &Running, r: wire::SteerReshardRequest) -> Result<wire::SteeredReshard, Status> {
+async fn reshard(
+    running: &Running,
+    r: wire::SteerReshardRequest,
+    since: u64,
+) -> Result<wire::SteeredReshard, Status> {
     let change = Resharding { ty: grain_type(&r.r#type)?.id(), generation: r.generation, shards: r.shards };
-    let command = |to| member::AdminCommand::Reshard { change, only_check: r.only_check, to };
+    let command = |to| member::AdminCommand::Reshard { change, only_check: r.only_check, since, to };
     Ok(wire::SteeredReshard { has_begun: ask(running, command).await? })
 }
 
@@ -124,24 +138,30 @@ impl Steer for Service {
         &self,
         request: Request<wire::SteerShardRequest>,
     ) -> Result<Response<wire::SteeredShard>, Status> {
-        let there = |leader, m| async move { SteerClient::new(leader).shard(m).await };
-        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), shard, there).await
+        let since = condition_of(&request);
+        let here = async move |running: &Running, m| shard(running, m, since).await;
+        let there = |leader, m| async move { SteerClient::new(leader).shard(conditional(m, since)).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), here, there).await
     }
 
     async fn pin(
         &self,
         request: Request<wire::SteerPinRequest>,
     ) -> Result<Response<wire::SteeredPin>, Status> {
-        let there = |leader, m| async move { SteerClient::new(leader).pin(m).await };
-        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), pin, there).await
+        let since = condition_of(&request);
+        let here = async move |running: &Running, m| pin(running, m, since).await;
+        let there = |leader, m| async move { SteerClient::new(leader).pin(conditional(m, since)).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), here, there).await
     }
 
     async fn label(
         &self,
         request: Request<wire::SteerLabelRequest>,
     ) -> Result<Response<wire::SteeredLabel>, Status> {
-        let there = |leader, m| async move { SteerClient::new(leader).label(m).await };
-        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), label, there).await
+        let since = condition_of(&request);
+        let here = async move |running: &Running, m| label(running, m, since).await;
+        let there = |leader, m| async move { SteerClient::new(leader).label(conditional(m, since)).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), here, there).await
     }
 
     async fn rebalance(
@@ -156,7 +176,9 @@ impl Steer for Service {
         &self,
         request: Request<wire::SteerReshardRequest>,
     ) -> Result<Response<wire::SteeredReshard>, Status> {
-        let there = |leader, m| async move { SteerClient::new(leader).reshard(m).await };
-        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), reshard, there).await
+        let since = condition_of(&request);
+        let here = async move |running: &Running, m| reshard(running, m, since).await;
+        let there = |leader, m| async move { SteerClient::new(leader).reshard(conditional(m, since)).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), here, there).await
     }
 }

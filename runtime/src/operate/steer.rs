@@ -68,6 +68,14 @@ impl Runtime {
         hand_over(host, &grain.key, to, limit, MoveFor::Request).await
     }
 
+    /// Whether a leased grain is active here under a grant that is newer than `revision`, or is still asking for one.
+    #[doc(hidden)]
+    pub fn is_granted_after(&self, grain: &GrainId, revision: u64) -> bool {
+        let host = self.hosts.by_name.get(&grain.ty).filter(|host| host.options.has_leases());
+        let act = host.and_then(|host| host.catalog.find(&grain.key));
+        act.is_some_and(|act| act.lease.get().is_none_or(|lease| lease.grant().index > revision))
+    }
+
     /// Ends all activations of a type whose shards are about to move. Returns how many are left at `until`.
     ///
     /// Cancel safety: dropping the future does not cancel the request.

@@ -9,6 +9,7 @@ mod nodes;
 mod pins;
 pub mod placement;
 mod reshard;
+mod revisions;
 mod secrets;
 mod states;
 

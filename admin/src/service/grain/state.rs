@@ -8,6 +8,7 @@ use millet_proto::{
     admin::{ClearStateRequest, GetStateRequest, GetStateResponse, SetStateRequest, WriteResult},
     wire::{InspectStateRequest, InspectStateResponse, inspect_state_request::Write},
 };
+use millet_raft_meta::client::conditional;
 use millet_system_grains::data::{StoredRefusal, forget_refusal};
 use tonic::{Code, Request, Status};
 
@@ -30,7 +31,7 @@ pub(super) async fn get(admin: &Admin, request: GetStateRequest) -> Result<GetSt
     let grain = admin.grain_named(request.name)?;
     let mut why = no_host(&grain);
     for node in hosts(admin, &grain)? {
-        match ask(admin, &node, READ_TIMEOUT, &grain, &request.state, None).await {
+        match ask(admin, &node, READ_TIMEOUT, &grain, &request.state, None, 0).await {
             Ok(answer) => return Ok(GetStateResponse { states: answer.states }),
             Err(status) if matches!(status.code(), Code::NotFound | Code::PermissionDenied) => {
                 return Err(status);
@@ -117,7 +118,7 @@ async fn change(
         let size = write.value.as_ref().map(|v| v.len());
         let write = Write { dry_run, timeout_ms: WRITE_TIMEOUT_MS, session: node.id.0, ..write };
         let limit = Duration::from_millis(WRITE_TIMEOUT_MS) + 2 * TIMEOUT_MARGIN;
-        let answer = ask(&mine, &node, limit, &grain, &state, Some(write)).await?;
+        let answer = ask(&mine, &node, limit, &grain, &state, Some(write), unchanged_since).await?;
         let was = answer.states.first().map_or_else(String::new, |s| {
             let size = if s.stored { format!("{} bytes", s.bytes) } else { "nothing".into() };
             format!("; it was version {}, {size}", s.version)
@@ -168,6 +169,7 @@ async fn ask(
     grain: &GrainId,
     state: &str,
     write: Option<Write>,
+    unchanged_since: u64,
 ) -> Result<InspectStateResponse, Status> {
     let ask = InspectStateRequest {
         cluster: admin.cluster()?.into(),
@@ -175,6 +177,7 @@ async fn ask(
         state: state.to_owned(),
         write,
     };
+    let ask = conditional(Request::new(ask), unchanged_since);
     let answer = admin.ask_within(limit, node, |client| async move {
         client.max_decoding_message_size(MESSAGE_BYTES).state(ask).await
     });

@@ -17,6 +17,7 @@ use millet_proto::{
         inspect_act_request::{self, Act},
     },
 };
+use millet_raft_meta::client::conditional;
 use tonic::{Code, Request, Status};
 
 use crate::service::{Admin, inspect::name_of, write::WriteRequest};
@@ -60,7 +61,7 @@ pub(super) async fn deactivate(
         match deactivation(&mine, &grain, unchanged_since).await? {
             Plan::Nothing(why) => Ok(vec![why]),
             Plan::Ask { node, act, steps } => {
-                let said = mine.tell(&node, limit, act).await?;
+                let said = mine.tell(&node, limit, act, unchanged_since).await?;
                 if said.done { Ok(steps) } else { Err(late(&grain, &node, &said.text)) }
             }
         }
@@ -85,7 +86,7 @@ pub(super) async fn migrate(
             Plan::Nothing(why) => Ok(vec![why]),
             Plan::Ask { node, act, mut steps } => {
                 let to = if let Act::Migrate(m) = &act { m.to } else { 0 };
-                let said = mine.tell(&node, limit, act).await;
+                let said = mine.tell(&node, limit, act, unchanged_since).await;
                 let late = match said {
                     Ok(said) if said.done => {
                         steps.push(said.text);
@@ -120,7 +121,7 @@ pub(super) async fn release(
         let hosts = mine.nodes()?.into_iter().filter(|s| s.node.types.iter().any(|d| d.ty == grain.ty));
         let (mine, act) = (&mine, &act);
         let told = futures::future::join_all(hosts.map(|node| async move {
-            let said = mine.tell(&node, RELEASE_TIMEOUT, act.clone()).await;
+            let said = mine.tell(&node, RELEASE_TIMEOUT, act.clone(), 0).await;
             (node, said)
         }));
         released(&grain, told.await)
@@ -232,12 +233,13 @@ async fn held(
 }
 
 impl Admin {
-    /// Asks a node to perform `act` locally.
+    /// Asks a node to perform `act` locally. The node checks `unchanged_since` again, against its activation.
     async fn tell(
         &self,
         node: &SessionInfo,
         limit: Duration,
         act: Act,
+        unchanged_since: u64,
     ) -> Result<InspectActResponse, Status> {
         let ask = InspectActRequest {
             cluster: self.cluster()?.into(),
@@ -245,6 +247,7 @@ impl Admin {
             timeout_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
             act: Some(act),
         };
+        let ask = conditional(Request::new(ask), unchanged_since);
         self.ask_within(limit + TIMEOUT_MARGIN, node, |mut c| async move { c.act(ask).await }).await
     }
 }

@@ -13,7 +13,11 @@ use crate::service::Admin;
 /// Caps the requested timeout. A caller that needs longer asks again.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn act(admin: &Admin, request: InspectActRequest) -> Result<InspectActResponse, Status> {
+pub(super) async fn act(
+    admin: &Admin,
+    request: InspectActRequest,
+    since: u64,
+) -> Result<InspectActResponse, Status> {
     let directory = admin.directory()?;
     let own = directory.session().map(|s| s.id());
     if own != Some(SessionId(request.session)) {
@@ -43,9 +47,15 @@ pub(super) async fn act(admin: &Admin, request: InspectActRequest) -> Result<Ins
             directory.undrain(until).await.map_err(Status::failed_precondition)?;
             Ok(InspectActResponse { done: true, ..InspectActResponse::default() })
         }
-        Some(Act::Deactivate(act)) => deactivate(admin, &admin.grain_named(act.name)?, limit).await,
+        Some(Act::Deactivate(act)) => {
+            let grain = admin.grain_named(act.name)?;
+            admin.unless_granted_after(&grain, since)?;
+            deactivate(admin, &grain, limit).await
+        }
         Some(Act::Migrate(act)) => {
-            migrate(admin, &admin.grain_named(act.name)?, SessionId(act.to), limit).await
+            let grain = admin.grain_named(act.name)?;
+            admin.unless_granted_after(&grain, since)?;
+            migrate(admin, &grain, SessionId(act.to), limit).await
         }
         Some(Act::Pause(act)) => super::pause::pause(admin, &act, until).await,
         Some(Act::Release(act)) => {

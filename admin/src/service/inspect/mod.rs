@@ -10,6 +10,7 @@ mod state;
 use std::sync::Arc;
 
 use millet_proto::{admin, wire, wire::inspect_server::Inspect};
+use millet_raft_meta::client::condition_of;
 use tonic::{Request, Status};
 
 use super::{Admin, Answer};
@@ -55,15 +56,15 @@ impl Inspect for Service {
     }
 
     async fn act(&self, request: Request<wire::InspectActRequest>) -> Answer<wire::InspectActResponse> {
-        let request = request.into_inner();
+        let (since, request) = (condition_of(&request), request.into_inner());
         self.check(&request.cluster)?;
-        act::act(&self.0, request).await.map(tonic::Response::new)
+        act::act(&self.0, request, since).await.map(tonic::Response::new)
     }
 
     async fn state(&self, request: Request<wire::InspectStateRequest>) -> Answer<wire::InspectStateResponse> {
-        let request = request.into_inner();
+        let (since, request) = (condition_of(&request), request.into_inner());
         self.check(&request.cluster)?;
-        state::state(&self.0, request).await.map(tonic::Response::new)
+        state::state(&self.0, request, since).await.map(tonic::Response::new)
     }
 
     async fn leases(

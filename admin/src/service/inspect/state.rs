@@ -27,6 +27,7 @@ const UNDECLARED: &str = "this build does not declare it; if it was renamed, use
 pub(super) async fn state(
     admin: &Admin,
     mut request: InspectStateRequest,
+    since: u64,
 ) -> Result<InspectStateResponse, Status> {
     let grain = admin.grain_named(request.name)?;
     let runtime = admin.runtime()?;
@@ -36,7 +37,10 @@ pub(super) async fn state(
         request.state = slot.name.into();
     }
     let write = match request.write {
-        Some(write) if !write.dry_run => return written(admin, &grain, request.state, write).await,
+        Some(write) if !write.dry_run => {
+            admin.unless_granted_after(&grain, since)?;
+            return written(admin, &grain, request.state, write).await;
+        }
         write => write,
     };
     let mut stored = runtime.stored_states(&grain).await.map_err(Status::unavailable)?;

@@ -280,3 +280,24 @@ async fn r34_a_removal_that_every_group_has_is_not_given_up() {
     assert!(refused.to_string().contains("member 7 has left a group already"), "{refused}");
     running.stop(false).await.expect("stopped");
 }
+
+/// Another change begins and ends between the decision on a request and its commit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revision_is_checked_when_its_change_of_members_is_committed() {
+    let (running, membership) = alone().await;
+    learner(&running, 7).await;
+    let since = running.machine.read().revision().0;
+    let request = ChangeRequest { remove: Some(7), if_revision: since, ..ChangeRequest::default() };
+    let decided = async || running.decide(&membership, &request).await.expect("nothing has changed");
+    let before = decided().await;
+    let other = noted(&running, MemberStep::Begin { above: 9, add: None, remove: Some(7) }).await;
+    let (during, retry) = (decided().await, decided().await);
+    assert_eq!(running.take(retry, since).await.expect("it is the same change").change, other.id);
+    let given_up = noted(&running, MemberStep::Cancel { id: other.id }).await;
+    running.put(Command::Members(MemberStep::Ended { change: given_up })).await.expect("committed");
+    for action in [before, during] {
+        let refusal = running.take(action, since).await.expect_err("members have changed");
+        assert!(refusal.to_string().contains("look again"), "{refusal}");
+    }
+    running.stop(false).await.expect("stopped");
+}
