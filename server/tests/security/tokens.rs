@@ -271,3 +271,17 @@ async fn the_check_of_a_build_needs_view_for_manifests_and_operate_for_data() {
         assert!(checked.iter().all(|report| report.to_string().contains(".build_name(")), "{checked:?}");
     }
 }
+
+/// The client waits for the port's first byte, and a port with TLS waits for the client's first call.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_in_plaintext_is_told_that_the_port_speaks_tls() {
+    let guarded = guarded().await;
+    let address = guarded.node.addresses().api.expect("listens").to_string();
+    let is_told = async || {
+        let client = Client::connect([&address]).expect("an address");
+        let answer = client.call::<house::Knock>(1, house::KnockArgs {}, CALL).await;
+        kind(answer).to_string().contains("this port speaks TLS")
+    };
+    // On a busy machine the port may refuse before the call has left.
+    millet_testkit::until_async("it is told", is_told, 6 * CALL).await;
+}
