@@ -3,6 +3,7 @@
 mod changes;
 mod commands;
 mod copies;
+mod drawn_renames;
 mod hero;
 mod history;
 mod inboxes;
