@@ -94,6 +94,7 @@ pub struct UnownedShards {
     /// So many of its `shards` have no owner.
     #[prost(uint32, tag = "2")]
     pub count: u32,
+    /// Zero for a type that has messages due and no host.
     #[prost(uint32, tag = "3")]
     pub shards: u32,
     /// Whether a running node has the type in its program.

@@ -124,7 +124,9 @@ impl Report {
     pub fn add_lost_type(&mut self, ty: &str) {
         let effect =
             "this build lacks the type: its data, messages and reminders stay behind, and calls to it fail";
-        let fix = format!("keep `name = {ty:?}`, or move its data with `milletctl data rename`");
+        let fix = format!(
+            "keep `name = {ty:?}`, or move its data with `.renamed_from(…)` and `milletctl data rename`"
+        );
         self.add((Breaking, Forward), ty, effect, &fix);
     }
 }

@@ -157,7 +157,7 @@ impl Model<'_> {
             && self.history.turns.iter().all(|turn| turn.script.grain != grain || turn.end != End::Panic)
     }
 
-    /// Whether the error of a `#[once]` turn follows a failure of the platform. It is stored only after a further effect.
+    /// Whether the error of a `#[once]` turn follows a failure of the platform. It is stored only after a possible refund.
     pub(super) fn may_be_no_answer(&self, turn: TurnId) -> bool {
         self.history.turns[turn].script.method.is_once() && self.has_failed(turn, |_| true)
     }
