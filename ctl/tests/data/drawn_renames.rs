@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
-use millet::{NodeBuilder, PagedTable, Table, prelude::*, reminders::Schedule};
+use millet::{all::*, reminders::Schedule};
 use millet_testkit::{until_async, until_ok};
 use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 use serde::{Deserialize, Serialize};
