@@ -1,7 +1,8 @@
 //! Finds what a restore of a set of grains would undo on one side only (H5). Pure.
 //!
 //! A transaction is whole if each grain that it has changed undoes an entry with its id. That also reveals one that 0.1.2
-//! has stored with two times. A message is never whole: a restore neither takes it back nor sends it again.
+//! has stored with two times. A message is never whole: a restore neither takes it back nor sends it again. But a job
+//! gives nothing away with its message. It only remembers the call, as a receipt does.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +32,8 @@ pub(super) fn other_side(plans: &[Plan]) -> Option<String> {
         let stays = |partner: &&String| {
             !partner.starts_with("millet.") && !undone.contains(&(*partner, &change.transaction))
         };
-        let message = senders.chain(&change.receivers).next().map(|other| format!("a message with {other}"));
+        let message = senders.chain(&change.receivers).find(|other| !is_job(other));
+        let message = message.map(|other| format!("a message with {other}"));
         message.or_else(|| match change.partners.iter().find(stays) {
             Some(partner) => Some(format!("a transaction that stays in {partner}")),
             None => (change.partners.len() >= NAMED_PARTNERS)
@@ -40,7 +42,7 @@ pub(super) fn other_side(plans: &[Plan]) -> Option<String> {
     };
     plans.iter().find_map(|plan| {
         let grain = &plan.grain;
-        match plan.dry_run.others.iter().find(|other| !set.contains(other)) {
+        match plan.dry_run.others.iter().find(|other| !set.contains(other) && !is_job(other)) {
             Some(other) => Some(format!("{grain} shares a change with {other}")),
             None => plan.changes().find_map(|change| {
                 Some(format!("change {} of {grain} shares {}", change.number, of_change(change)?))
@@ -52,6 +54,9 @@ pub(super) fn other_side(plans: &[Plan]) -> Option<String> {
 /// The first change whose stored answer, or whose part in a state that never goes back, would stay.
 pub(super) fn receipt(plans: &[Plan]) -> Option<String> {
     plans.iter().find_map(|plan| {
+        if let Some(job) = plan.dry_run.others.iter().find(|other| is_job(other)) {
+            return Some(format!("{job} still counts its call of {} as made", plan.grain));
+        }
         // Such a state may be all that a transaction has changed in this grain, as in a ledger.
         let is_kept = |change: &&HistoryEntry| {
             !change.partners.is_empty() && change.states.iter().any(|state| plan.dry_run.kept.contains(state))
@@ -60,6 +65,10 @@ pub(super) fn receipt(plans: &[Plan]) -> Option<String> {
         let number = own.or_else(|| Some(plan.changes().find(is_kept)?.number))?;
         Some(format!("the receipt of change {number} of {} stays", plan.grain))
     })
+}
+
+fn is_job(grain: &str) -> bool {
+    grain.starts_with("millet.Job/")
 }
 
 impl Plan {
@@ -89,6 +98,15 @@ mod tests {
         assert_eq!(other_side(&[plan("a/1", "a/2", &["y", "x"]), plan("a/2", "a/1", &["y", "x"])]), None);
         let cut = other_side(&[plan("a/1", "a/2", &["y", "x"]), plan("a/2", "a/1", &["y"])]);
         assert!(cut.unwrap().contains("stays in a/2"));
+    }
+
+    #[test]
+    fn the_call_of_a_job_is_a_receipt_and_no_other_side() {
+        let mut plans = [plan("a/1", "millet.Job/gift", &[""])];
+        let cause = millet_proto::admin::ChangeCause { sender: "millet.Job/gift".into(), ..Default::default() };
+        plans[0].undone = Some(vec![HistoryEntry { causes: vec![cause], ..Default::default() }]);
+        assert_eq!(other_side(&plans), None);
+        assert!(receipt(&plans).unwrap().contains("millet.Job/gift"));
     }
 
     #[test]

@@ -124,7 +124,7 @@ impl Host<'_> {
             return Err(DataError::Refused(format!(
                 "the restore of {grain} would undo only one side of a trade, a send, a reminder, a receipt or a #[once] \
                  method, and could double or lose goods; repair it with a method instead, or add --one-sided; for \
-                 receipts and #[once] methods, --despite-receipts is enough"
+                 receipts, #[once] methods and jobs, --despite-receipts is enough"
             )));
         }
         let differences = describe(&plan.changes, &|_| false);

@@ -37,8 +37,8 @@ fn golden_ids() {
 #[test]
 fn golden_ids_of_sessions_and_digests() {
     let of = |class| ids::of_session(&grain(1), MethodId(2), (0, 3), class);
-    assert_eq!(of(None), ids::of_argument(&grain(1), MethodId(2), b"millet.session 3 "));
-    assert_eq!(of(Some("pc")), ids::of_argument(&grain(1), MethodId(2), b"millet.session 3 pc"));
+    assert_eq!(of(None), ids::of_argument(&grain(1), MethodId(2), b"millet.session 0 3 "));
+    assert_eq!(of(Some("pc")), ids::of_argument(&grain(1), MethodId(2), b"millet.session 0 3 pc"));
     let digests = [b"a1b2", b"b2a1", b"a1b3"].map(|args| ids::digest_in_any_order(args));
     assert_eq!(digests, [0xb28b_691a_d5f6_6111, 0xb28b_691a_d5f6_6111, 0x48c9_0fbe_e03e_d41f]);
 }
