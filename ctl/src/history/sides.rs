@@ -103,7 +103,8 @@ mod tests {
     #[test]
     fn the_call_of_a_job_is_a_receipt_and_no_other_side() {
         let mut plans = [plan("a/1", "millet.Job/gift", &[""])];
-        let cause = millet_proto::admin::ChangeCause { sender: "millet.Job/gift".into(), ..Default::default() };
+        let cause =
+            millet_proto::admin::ChangeCause { sender: "millet.Job/gift".into(), ..Default::default() };
         plans[0].undone = Some(vec![HistoryEntry { causes: vec![cause], ..Default::default() }]);
         assert_eq!(other_side(&plans), None);
         assert!(receipt(&plans).unwrap().contains("millet.Job/gift"));

@@ -7,7 +7,7 @@
 
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
-use millet_core::{ErrorKind, GrainId, MethodId, PlatformError, RequestId, causes::Causes, sabotage};
+use millet_core::{ErrorKind, GrainId, PlatformError, RequestId, causes::Causes, sabotage};
 use parking_lot::Mutex;
 
 use crate::rules::{
@@ -123,20 +123,14 @@ impl Try {
             Some(position) => ids::of_position(self.request, &self.grain, position),
             None => self.counts.next(first),
         };
-        match only_reads {
-            true => self.seen.lock().refunds.note_read(),
-            false => {
-                let grain = ids::of_callee(self.request, &self.grain, (callee.0, callee.1, MethodId(0)));
-                self.seen.lock().refunds.note_effect(Some(grain));
-            }
-        }
+        let mut seen = self.seen.lock();
+        seen.refunds.note_call((!only_reads).then_some(first));
+        seen.effect_count += usize::from(!only_reads);
         let (Some(retry), Some(last_calls)) = (&self.retry, &self.last_calls) else {
             return (id, self.retry.clone());
         };
         let was_last = last_calls.0.lock().remove(&id.0);
-        let mut seen = self.seen.lock();
         seen.refused.clear();
-        seen.effect_count += usize::from(!only_reads);
         if seen.calls.len() >= LAST_CALLS {
             seen.calls.clear();
         }
@@ -157,10 +151,10 @@ impl Try {
         let mut seen = self.seen.lock();
         (seen.calls, seen.refused) = Default::default();
         seen.effect_count += 1;
-        seen.refunds.note_effect(None);
+        seen.refunds.note_effect();
     }
 
-    /// Whether a turn of stored work may have done anything outside its own commit.
+    /// Whether the turn may have done anything outside its own commit.
     pub(crate) fn has_effects(&self) -> bool {
         self.seen.lock().effect_count > 0
     }
@@ -169,7 +163,7 @@ impl Try {
     pub fn note(&self, fault: Fault) {
         let mut seen = self.seen.lock();
         seen.fault = seen.fault.max(Some(fault));
-        seen.refunds.note_failure();
+        seen.refunds.note_failure(fault);
     }
 
     /// `None` unless something that the turn needs has failed, and the turn has surely made no refund since.

@@ -236,40 +236,24 @@ async fn g11_a_lost_write_of_a_callee_is_no_answer_whatever_error_wraps_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn g11_an_error_that_may_follow_a_refund_stays() {
-    let fails = |key| Call(key, vec![First(0, Panic.into()), Add(1)]);
-    let (charge, refund) = (Pay(3, vec![Add(4)]), || vec![Add(5)]);
-    for (before, failing, refund, wallet) in [
-        (vec![charge.clone()], 9, Pay(3, refund()), &[4, 5][..]),
-        (vec![charge], 9, Post(3, refund()), &[4, 5]),
-        (vec![], 3, Pay(3, refund()), &[5]),
+async fn g11_an_error_that_may_follow_a_refund_stays_whichever_grain_charges_or_refunds() {
+    let (charge, deliver) = (Pay(3, vec![Add(4)]), Call(9, vec![First(0, Panic.into()), Add(1)]));
+    let or_else = |step: &Step, then: Vec<Step>| Or(step.clone().into(), Times(1, then).into());
+    let refund = || vec![Pay(3, vec![Add(5)]), Refuse];
+    let fails_again = Or(Call(8, vec![Panic]).into(), Refuse.into());
+    for steps in [
+        vec![charge.clone(), or_else(&deliver, refund())],
+        vec![charge.clone(), or_else(&deliver, vec![Post(3, vec![Add(5)]), Refuse])],
+        vec![charge.clone(), or_else(&deliver, vec![Pay(3, vec![Add(5)]), fails_again])],
+        vec![charge.clone(), Call(2, vec![or_else(&deliver, refund())])],
+        vec![or_else(&Call(2, vec![charge.clone(), or_else(&deliver, vec![Refuse])]), refund())],
     ] {
         let stage = Stage::start().await;
-        let steps = [before, vec![Or(fails(failing).into(), Times(1, vec![refund, Refuse]).into())]].concat();
         for _ in 0..2 {
-            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
+            assert_eq!(stage.get(1).once(1, steps.clone()).await, refused(), "{steps:?}");
         }
         pass(SECOND).await;
-        assert_eq!([stage.log(3).await, stage.log(9).await], [wallet, &[]]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn g11_an_error_after_a_failed_first_call_is_no_answer_whatever_follows_elsewhere() {
-    let item = || vec![Add(5)];
-    // A call stands, and its retry is recognised. A send is rolled back with its turn.
-    for (effect, noted) in
-        [(Pay(3, item()), &[5][..]), (Tell(3, item()), &[5]), (Post(3, item()), &[]), (Charge, &[])]
-    {
-        let stage = Stage::start().await;
-        let deliver = Call(9, vec![First(0, Panic.into()), Add(1)]);
-        let steps = vec![Or(deliver.into(), Times(1, vec![effect.clone(), Refuse]).into())];
-        assert_eq!(stage.get(1).once(1, steps.clone()).await, refused());
-        for _ in 0..2 {
-            assert_eq!(stage.get(1).once(1, steps.clone()).await, Ok(0), "{effect:?}");
-        }
-        pass(SECOND).await;
-        assert_eq!([stage.log(3).await, stage.log(9).await], [noted, &[1]], "{effect:?}");
+        assert_eq!([stage.log(3).await, stage.log(9).await], [vec![4, 5], vec![]], "{steps:?}");
     }
 }
 
