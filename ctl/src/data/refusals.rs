@@ -54,6 +54,10 @@ pub struct Choice {
 pub struct Forget {
     #[command(flatten)]
     choice: Choice,
+    /// Also forgets refusals whose turn may have changed other grains. If it has charged and refunded, its retry gets the
+    /// stored charge and delivers for nothing.
+    #[arg(long)]
+    despite_effects: bool,
     /// Only lists what would be forgotten.
     #[arg(long)]
     dry_run: bool,
@@ -88,6 +92,7 @@ struct Refused {
     method: String,
     build: String,
     at_ms: u64,
+    has_effects: bool,
 }
 
 /// What a [`Record`] has as its answer.
@@ -118,6 +123,7 @@ const COLUMNS: &[Column<Refusal>] = &[
     col("BUILD", |it| it.refused().map(|by| by.build.clone()).unwrap_or_default()),
     col("TIME", |it| it.refused().map(|by| time(by.at_ms)).unwrap_or_default()),
     col("EXPIRES", |it| time(it.stored.value.until_ms)),
+    col("EFFECTS", |it| if it.may_have_effects() { "maybe" } else { "no" }.into()),
     col("ERROR", |it| it.error.clone()),
 ];
 
@@ -167,6 +173,14 @@ impl Forget {
     pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
         let found = self.choice.find(session).await?;
         let all = count(found.refusals.len() as u64, "refusal");
+        if let Some(first) = found.refusals.iter().find(|it| it.may_have_effects() && !self.despite_effects) {
+            let (grain, id) = (first.grain(), first.id());
+            let what = format!(
+                "the turn that refused {id} in {grain} may have changed other grains; nothing was done"
+            );
+            let next = "if no such turn has refunded a charge, add --despite-effects; `data refusals` shows them all";
+            return Err(Trouble::new(Exit::Failed, what, next));
+        }
         if self.dry_run || found.refusals.is_empty() {
             return Ok(found.answer().note(format!("{all} would be forgotten; nothing was done")));
         }
@@ -230,6 +244,11 @@ impl Refusal {
         self.stored.value.refused.as_ref()
     }
 
+    /// A refusal of 0.1.2 does not say.
+    fn may_have_effects(&self) -> bool {
+        self.refused().is_none_or(|by| by.has_effects)
+    }
+
     fn grain(&self) -> String {
         format!("{}/{}", self.stored.r#type, self.stored.key)
     }
@@ -259,6 +278,7 @@ impl Refusal {
             "build": self.refused().map(|by| &by.build),
             "timeMs": self.refused().map(|by| by.at_ms),
             "expiresMs": self.stored.value.until_ms,
+            "mayHaveEffects": self.may_have_effects(),
             "error": self.error,
         })
     }

@@ -30,7 +30,12 @@ impl Grain for Buyer {
 #[millet::grain(name = "game.Buyer", key = int)]
 impl Buyer {
     #[once(receipt)]
-    async fn redeem(&mut self, _: &Ctx<Self>, receipt: String) -> Result<u64, String> {
+    async fn redeem(&mut self, ctx: &Ctx<Self>, receipt: String) -> Result<u64, String> {
+        if receipt == "refunded" {
+            let till = ctx.get::<BuyerService>(9);
+            till.redeem("free".into()).await.map_err(|error| error.to_string())?;
+            return Err("invalid".into());
+        }
         if receipt == "forged" || (self.is_bad && receipt != "free") {
             return Err("invalid".into());
         }
@@ -94,6 +99,11 @@ async fn g11_the_refusals_of_a_bad_build_are_forgotten_and_their_retries_pay_onc
         realm.run("data forget-refusals game.Buyer --build bad", 0, "nothing was done").await;
     }
     assert_eq!(listed(&realm, "").await, ["forged"]);
+    assert_eq!(redeem(&realm, 3, "refunded").await, refused);
+    realm
+        .run("data forget-refusals game.Buyer", 1, "refused refunded in game.Buyer/3 may have changed")
+        .await;
+    realm.run("data forget-refusals game.Buyer/3 --despite-effects", 0, "1 refusal forgotten").await;
     realm.run("history find game.Buyer --method redeem", 0, "game.Buyer/2").await;
     realm.stop(0).await;
 }

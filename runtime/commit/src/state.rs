@@ -237,4 +237,6 @@ pub(crate) struct Refused {
     pub(crate) method: String,
     pub(crate) build: String,
     pub(crate) at_ms: u64,
+    /// Its turn may have changed other grains. A retry would get the stored answers of those calls.
+    pub(crate) has_effects: bool,
 }

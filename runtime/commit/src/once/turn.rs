@@ -179,7 +179,9 @@ impl BorrowedGrain<'_> {
                     && work.is_some_and(|work| {
                         refusal == OnRefusal::Undo || !(work.has_effects() || self.has_changed(undo))
                     });
-                let stored = Box::pin(self.remember(*request, &outcome, has_failed, is_void)).await;
+                let has_effects = || running.as_ref().is_some_and(|running| running.has_effects());
+                let refused = has_failed.then(|| self.refused(&request, has_effects()));
+                let stored = Box::pin(self.remember(*request, &outcome, refused, is_void)).await;
                 stored.inspect_err(note).map_err(|error| not_saved(error.into_parts().0))?;
             }
             outcome
@@ -293,26 +295,29 @@ impl BorrowedGrain<'_> {
         Ok(Some(answer.map_or_else(unreadable, Returned::into_outcome)))
     }
 
+    /// A refused transaction keeps nothing of its calls.
+    fn refused(&self, request: &Request, has_effects: bool) -> Box<Refused> {
+        let (build, has_effects) =
+            (self.active.resident.build_name().into(), has_effects && !request.is_transaction);
+        Box::new(Refused { method: request.name.into(), build, at_ms: self.now_ms(), has_effects })
+    }
+
     /// Adds the answer to the turn's changes.
     async fn remember(
         &mut self,
         request: Request,
         outcome: &Outcome,
-        has_failed: bool,
+        refused: Option<Box<Refused>>,
         is_void: bool,
     ) -> Result<(), PlatformError> {
         let answer = Returned::of(outcome).map(|answer| BASE64.encode(encode(&answer))).unwrap_or_default();
         let until_ms = self.now_ms().saturating_add(self.kept_ms());
-        let refused = has_failed.then(|| {
-            let build = self.active.resident.build_name().to_owned();
-            Box::new(Refused { method: request.name.into(), build, at_ms: self.now_ms() })
-        });
         let record = Record {
             until_ms,
             digest: request.digest,
             answer,
             work: request.retry.work_name(),
-            is_err: has_failed && outcome.is_ok(),
+            is_err: refused.is_some() && outcome.is_ok(),
             is_void,
             refused,
         };
