@@ -30,7 +30,10 @@ pub(super) fn other_side(plans: &[Plan]) -> Option<String> {
     let of_change = |change: &HistoryEntry| {
         let senders = change.causes.iter().map(|cause| &cause.sender).filter(|sender| !sender.is_empty());
         let stays = |partner: &&String| {
-            !partner.starts_with("millet.") && !undone.contains(&(*partner, &change.transaction))
+            // The entry of a restore has partners and no transaction. They only have to be in the set.
+            !change.transaction.is_empty()
+                && !partner.starts_with("millet.")
+                && !undone.contains(&(*partner, &change.transaction))
         };
         let message = senders.chain(&change.receivers).find(|other| !is_job(other));
         let message = message.map(|other| format!("a message with {other}"));

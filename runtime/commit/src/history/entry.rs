@@ -18,7 +18,7 @@ pub const SLOT: &str = "millet.history";
 /// Of all rows of a table. A build neither reads nor writes a history of another format.
 const FORMAT: u32 = 1;
 /// The most receivers, and the most partners in a transaction, that an entry names.
-pub(super) const OTHERS: usize = 32;
+pub(crate) const OTHERS: usize = 32;
 /// How [`Entry::partners`] begins. In a JSON string the quotes would be escaped.
 const PARTNERS: &str = r#","partners":"#;
 

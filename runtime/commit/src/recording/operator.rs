@@ -13,7 +13,7 @@ use millet_core::{
 
 use crate::{
     Active,
-    history::{Cause, Entry, journal::next_versions, recorder::Recorder},
+    history::{Cause, Entry, entry::OTHERS, journal::next_versions, recorder::Recorder},
 };
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
@@ -34,6 +34,7 @@ struct Recording {
     store: Arc<dyn StateStore>,
     command: OperatorWrite,
     publishes: bool,
+    partners: Vec<String>,
     recorder: tokio::sync::Mutex<Option<Recorder>>,
 }
 
@@ -45,6 +46,23 @@ impl Active {
 
     /// As [`recording`](Self::recording), but it publishes nothing to these topics.
     pub fn recording_except(&self, command: OperatorWrite, topics: &[String]) -> Option<Arc<dyn StateStore>> {
+        self.recording_with(command, topics, &[])
+    }
+
+    /// The same for a restore that undoes changes which it shares with `others`. Its entry names them as its partners, so
+    /// that it is not undone on one side either (H5).
+    pub fn recording_restore(&self, others: &[String]) -> Option<Arc<dyn StateStore>> {
+        self.recording_with(OperatorWrite::Restore, &[], others)
+    }
+
+    fn recording_with(
+        &self,
+        command: OperatorWrite,
+        topics: &[String],
+        others: &[String],
+    ) -> Option<Arc<dyn StateStore>> {
+        let own = self.owner().grain().to_string();
+        let partners = others.iter().filter(|other| **other != own && !other.starts_with("millet."));
         let (topic, store) = (self.resident.history()?.topic, self.node().store().ok()?.clone());
         let publishes = topic.is_some_and(|own| topics.iter().all(|name| name != own.topic_name()));
         Some(Arc::new(Recording {
@@ -52,6 +70,7 @@ impl Active {
             store,
             command,
             publishes,
+            partners: partners.take(OTHERS).cloned().collect(),
             recorder: Default::default(),
         }))
     }
@@ -70,8 +89,10 @@ impl Recording {
             OperatorWrite::Import => "(import)",
             OperatorWrite::Restore => "(restore)",
         });
-        let (mut terms, entry) =
-            (resident.history().expect("checked before"), Entry { causes: vec![cause], ..Entry::default() });
+        let (mut terms, entry) = (
+            resident.history().expect("checked before"),
+            Entry { causes: vec![cause], partners: self.partners.clone(), ..Entry::default() },
+        );
         terms.topic = terms.topic.filter(|_| self.publishes);
         let mut draft = recorder.draft(&source, terms, (&parts, &BTreeMap::new()), entry).await?;
         if self.command == OperatorWrite::Restore && draft.as_ref().is_some_and(|draft| draft.is_gap) {

@@ -35,9 +35,9 @@ pub(super) async fn answer(grain: &HostedGrain, stores: &Stores, query: Query) -
         Query::Diff { from, to, state } => NodeCall::encode(&host.diff(from, to, state).await),
         // It looks first, so that bad input ends no activation.
         Query::Restore(at, options) => NodeCall::encode(&match host.restore(None, at, options).await {
-            Ok(_) if !options.dry_run => {
+            Ok(looked) if !options.dry_run => {
                 let restored = order(grain, move |held| async move {
-                    let host = Host { grain: &held.grain, stores: &held.recording(OperatorWrite::Restore) };
+                    let host = Host { grain: &held.grain, stores: &held.recording_restore(&looked.others) };
                     host.restore(Some(held.held()), at, options).await
                 });
                 restored.await?

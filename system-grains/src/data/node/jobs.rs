@@ -247,6 +247,11 @@ impl HeldGrain {
         self.recording_except(command, &[])
     }
 
+    pub(super) fn recording_restore(&self, others: &[String]) -> Stores {
+        let history = self.holder.history.as_ref();
+        self.stores.with_recording(history.and_then(|active| active.recording_restore(others)))
+    }
+
     fn recording_except(&self, command: OperatorWrite, topics: &[String]) -> Stores {
         let history = self.holder.history.as_ref();
         self.stores.with_recording(history.and_then(|active| active.recording_except(command, topics)))
