@@ -100,7 +100,7 @@ pub struct Entry {
     /// The grains that the commit has sent to.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub receivers: Vec<String>,
-    /// The other grains that the transaction has changed. Its coordinator adds them.
+    /// The other grains that the transaction has changed. Its coordinator adds them. A restore has those of what it undoes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub partners: Vec<String>,
 }

@@ -7,7 +7,6 @@ use millet_core::{ErrorKind, store::Version};
 use millet_directory::NodeCall;
 use millet_runtime::{
     commit::{
-        OperatorWrite,
         fields::{field::Field, loading::load_into},
         history::SLOT,
     },
