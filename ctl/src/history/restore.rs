@@ -4,7 +4,7 @@
 //! command decides instead, by `sides`. Each write then names the last change that was checked, so none undoes more.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{IsTerminal as _, stdin},
 };
 
@@ -67,6 +67,9 @@ impl Restore {
         let options = self.write.options(session, &self.confirmation.confirm)?;
         self.check_usage()?;
         let api = &Api { session, history: session.history().await? };
+        if !self.one_sided {
+            each(self.grains.iter(), async |grain| self.guard_restores(api, grain).await).await?;
+        }
         match self.is_checked_by_host() {
             true => self.restore_one(api, &self.grains[0], options).await,
             false => self.restore_set(api, options).await,
@@ -108,7 +111,9 @@ impl Restore {
         let plans = each(grains.values(), async |grain| {
             let mut plan = self.plan(api, grain, options, self.if_change).await?;
             if let Some(at_ms) = at_ms {
-                plan.undone = Some(changes_after(api, grain, at_ms).await?);
+                let filter =
+                    ChangeFilter { from_ms: Some(at_ms.saturating_add(1)), ..ChangeFilter::default() };
+                plan.undone = Some(changes(api, grain, filter).await?);
             }
             Ok(plan)
         })
@@ -139,6 +144,23 @@ impl Restore {
         if !self.is_checked_by_host() && (self.write.once.operation_id.is_some() || !self.write.wait) {
             let what = "several grains and --despite-receipts take neither --operation-id nor --wait=false";
             return Err(Trouble::usage(what, "leave it out; the command can be repeated as it is"));
+        }
+        Ok(())
+    }
+
+    /// Refuses to undo a restore in one grain of a trade, if its partner went back too and is not among the grains.
+    async fn guard_restores(&self, api: &Api<'_>, grain: &GrainName) -> Result<(), Trouble> {
+        let (own, from_ms) = (shown(Some(grain)), self.at.at.map(|at_ms| at_ms.saturating_add(1)));
+        let is_undone = |restore: &HistoryEntry| self.at.before.is_none_or(|first| restore.number >= first);
+        let undone = restores(api, grain, from_ms).await?.into_iter().filter(is_undone);
+        for partner in BTreeSet::from_iter(undone.flat_map(|restore| restore.partners)) {
+            let Some(other) = name(&partner).ok().filter(|other| !self.grains.contains(other)) else {
+                continue;
+            };
+            if restores(api, &other, None).await?.iter().any(|restore| restore.partners.contains(&own)) {
+                let what = format!("this could double or lose goods: {own} was restored with {partner}");
+                return Err(Trouble::new(Exit::Failed, what, "name both grains, or add --one-sided"));
+            }
         }
         Ok(())
     }
@@ -224,13 +246,27 @@ async fn each<I, T>(
     stream::iter(answers).buffered(AT_ONCE).try_collect().await
 }
 
+async fn restores(
+    api: &Api<'_>,
+    grain: &GrainName,
+    from_ms: Option<u64>,
+) -> Result<Vec<HistoryEntry>, Trouble> {
+    let filter = ChangeFilter { method: Some("(restore)".into()), from_ms, ..ChangeFilter::default() };
+    let mut restores = changes(api, grain, filter).await?;
+    restores.retain(|change| change.transaction.is_empty());
+    Ok(restores)
+}
+
 /// A grain's `history_bytes` bounds them.
-async fn changes_after(api: &Api<'_>, grain: &GrainName, at_ms: u64) -> Result<Vec<HistoryEntry>, Trouble> {
-    let filter = Some(ChangeFilter { from_ms: Some(at_ms.saturating_add(1)), ..ChangeFilter::default() });
+async fn changes(
+    api: &Api<'_>,
+    grain: &GrainName,
+    filter: ChangeFilter,
+) -> Result<Vec<HistoryEntry>, Trouble> {
     let (mut history, mut changes, mut next) = (api.history.clone(), Vec::new(), Some(String::new()));
     while let Some(token) = next {
         let page = Some(Page { size: PAGE, token });
-        let ask = ListChangesRequest { name: Some(grain.clone()), filter: filter.clone(), page };
+        let ask = ListChangesRequest { name: Some(grain.clone()), filter: Some(filter.clone()), page };
         let listed = api.session.read(history.list_changes(ask)).await?;
         changes.extend(listed.changes);
         next = Some(listed.next_token).filter(|token| !token.is_empty());

@@ -90,7 +90,9 @@ async fn h5_a_set_goes_back_with_whole_transactions_and_receipts_have_their_own_
         restore(&[1, 2, 3], "", 0, "3 grains: done").await;
         assert_eq!(gold().await, [-10, 10, 0]);
     }
-    realm.run("history restore game.Purse/3 --before 2", 1, "game.Purse/2").await;
+    purse(5).give(6).await.unwrap();
+    restore(&[5, 6], "", 0, "2 grains: done").await;
+    realm.run("history restore game.Purse/6 --before 2", 1, "was restored with game.Purse/5").await;
 
     purse(1).give(2).await.unwrap();
     purse(3).redeem().await.unwrap();

@@ -126,7 +126,14 @@ pub const VERBS: &[(&str, &[&str])] = &[
         ],
     ),
     ("data-refusals", &["* data refusals shop", "data refusals shop --build 2", "data refusals inn"]),
-    ("data-forget-refusals", &["data forget-refusals shop --dry-run", "data forget-refusals shop --build 2"]),
+    (
+        "data-forget-refusals",
+        &[
+            "data forget-refusals shop",
+            "data forget-refusals shop --despite-effects --dry-run",
+            "data forget-refusals shop --build 2",
+        ],
+    ),
     ("data-rename", &["data rename inn hotel --via {dir}/via --rerun-calls"]),
     (
         "data-erase",

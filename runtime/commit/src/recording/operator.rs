@@ -50,7 +50,7 @@ impl Active {
     }
 
     /// The same for a restore that undoes changes which it shares with `others`. Its entry names them as its partners, so
-    /// that it is not undone on one side either (H5).
+    /// that `milletctl` can tell whether they went back together (H5).
     pub fn recording_restore(&self, others: &[String]) -> Option<Arc<dyn StateStore>> {
         self.recording_with(OperatorWrite::Restore, &[], others)
     }

@@ -61,7 +61,8 @@ impl<'a> Past<'a> {
             let callers =
                 entry.causes.iter().flat_map(|cause| &cause.caller).filter(|_| entry.transaction.is_some());
             let senders = entry.causes.iter().flat_map(|cause| &cause.sender);
-            let partners = entry.partners.iter().chain(callers);
+            // The partners of a restore count only if they went back too, which `milletctl` finds out.
+            let partners = entry.partners.iter().filter(|_| entry.transaction.is_some()).chain(callers);
             others.extend(partners.filter(|other| **other != own && !other.starts_with("millet.")));
             others.extend(entry.receivers.iter().chain(senders));
         }
