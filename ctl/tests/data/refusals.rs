@@ -55,8 +55,8 @@ async fn redeem(realm: &Realm, key: u64, receipt: &str) -> Result<u64, CallError
 /// The ids of the refusals that these flags choose.
 async fn listed(realm: &Realm, flags: &str) -> Vec<String> {
     let out = realm.run(&format!("data refusals game.Buyer{flags} -o json"), 0, "").await;
-    let rows: Vec<Value> = serde_json::from_str(&out).unwrap();
-    rows.iter().map(|row| row["id"].as_str().unwrap().to_owned()).collect()
+    let rows: Vec<Value> = serde_json::from_str(&out).expect("JSON");
+    rows.iter().map(|row| row["id"].as_str().expect("an id").to_owned()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 use millet::testing::{CrashAt, StoreFault, Writes, eventually, pass};
 use millet_commit::inbox::Verb;
 
-use crate::stage::{SECOND, ScriptService, Stage, Step, Step::*, leased, outside, refused};
+use crate::stage::{SECOND, ScriptService, Stage, Step, Step::*, assert_error, leased, outside, refused};
 
 fn pay(key: u64) -> Step {
     Pay(key, vec![Add(100)])
@@ -228,4 +228,11 @@ async fn a_transaction_stores_no_answer_unless_it_has_an_effect_and_may_be_retri
     for key in 3..8 {
         assert_eq!(stage.stored::<serde_json::Value>(key, "millet.requests").await, serde_json::Value::Null);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_that_has_changed_a_manual_state_does_not_say_that_it_has_not_run() {
+    let (stage, aborts) = (Stage::start().await, Join(9, vec![Timer]));
+    assert_error(stage.get(1).plain(vec![aborts.clone()]).await, "Aborted", "");
+    assert_error(stage.get(1).plain(vec![NoteManual, aborts]).await, "Unknown", "");
 }

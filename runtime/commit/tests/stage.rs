@@ -28,6 +28,8 @@ pub enum Step {
     Put(u32),
     /// Sets the write-behind state and the manual one.
     Note(u32),
+    /// Changes only the manual state.
+    NoteManual,
     SaveManual,
     Join(u64, Vec<Step>),
     /// Joins with a method that takes `&self`. It knows `Read`, `Post`, `WaitMs` and `Need`.
@@ -276,6 +278,7 @@ impl Script {
                 }
             }
             Step::Note(note) => (*self.behind, *self.manual) = (note, note),
+            Step::NoteManual => *self.manual += 1,
             Step::SaveManual => self.manual.save(ctx).await?,
             Step::Join(key, steps) => _ = other(key).atomic(steps).await?,
             Step::Read(key, steps) => _ = other(key).read(steps).await?,

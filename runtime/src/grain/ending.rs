@@ -26,7 +26,7 @@ use crate::{
     checks::LeaseStatus,
     hooks::End,
     metrics::pace::LONG,
-    state::save_policy,
+    state::{fields, save_policy},
     tasks::DEPTH,
     unwind::caught_now,
 };
@@ -81,11 +81,18 @@ impl AnyCtx {
         reply: Replying,
         answer: Answer,
     ) -> Ending<'a> {
-        let answer = self.as_heard(&reply, answer, is_dirty);
+        let has_changed = is_dirty || (matches!(answer, Err(CallError::Platform(_))) && self.has_unsaved(g));
+        let answer = self.as_heard(&reply, answer, has_changed);
         if !self.act.flags.is_plain() || is_dirty {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, answer))));
         }
         self.reply(reply, answer)
+    }
+
+    /// Whether a `manual` state has a change. This turn may have made it, and a retry would make it again.
+    #[cold]
+    fn has_unsaved(&self, g: &mut dyn AnyGrain) -> bool {
+        run_caught(&self.act, "persist", || fields::dirty_count(g)) != Some(0)
     }
 
     /// Ends a shared turn.

@@ -1,6 +1,8 @@
 //! All features at once, against the callers' own books: transactions, parallel calls, shared readers, a hot shop, timers,
 //! sends, reminders, topics and history, in two builds, under crashes and lost writes. `FAIR_SEEDS=0..12` runs other seeds.
 
+#![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
+
 mod grains;
 
 use std::{
