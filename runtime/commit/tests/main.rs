@@ -25,6 +25,7 @@ mod results;
 mod retries;
 mod sends;
 mod stage;
+mod steps;
 mod transactions;
 mod unreadable;
 mod versions;
