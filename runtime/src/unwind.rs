@@ -5,8 +5,10 @@ use std::{
     any::Any,
     cell::{Cell, RefCell},
     future::Future,
+    num::NonZeroUsize,
     panic::AssertUnwindSafe,
     pin::{Pin, pin},
+    ptr::NonNull,
     task::{Context, Poll},
 };
 
@@ -17,10 +19,19 @@ use millet_core::PlatformError;
 pub(crate) type Orphan = Box<dyn FnOnce(PlatformError) + Send>;
 
 thread_local! {
-    /// How many polls of turns are on this thread's stack.
-    pub(crate) static TURNS: Cell<u32> = const { Cell::new(0) };
+    /// See [`running_code`].
+    static RUNNING: Cell<Option<CodeId>> = const { Cell::new(None) };
     /// Replies dropped by a panic that unwinds through a turn, until the turn's `catch_unwind` takes them.
     pub(crate) static ORPHANS: RefCell<Vec<Orphan>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Names a piece of users' code while that exists, by an address.
+pub(crate) type CodeId = NonZeroUsize;
+
+/// The users' code that is innermost on this thread's stack, such as a turn. A future has the same id in each poll.
+#[inline]
+pub(crate) fn running_code() -> Option<CodeId> {
+    RUNNING.get()
 }
 
 /// A caught panic: its payload, and the callers it left without an answer.
@@ -55,7 +66,7 @@ impl<F: Future + ?Sized> Future for Caught<'_, F> {
 
     #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        match caught_now(|| self.0.as_mut().poll(cx)) {
+        match catch(NonNull::from(&*self.0).addr(), || self.0.as_mut().poll(cx)) {
             Ok(Poll::Pending) => Poll::Pending,
             Ok(Poll::Ready(done)) => Poll::Ready(Ok(done)),
             Err(panic) => Poll::Ready(Err(panic)),
@@ -65,8 +76,14 @@ impl<F: Future + ?Sized> Future for Caught<'_, F> {
 
 /// As [`caught`], for synchronous code.
 pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
-    TURNS.set(TURNS.get() + 1);
+    let on_stack = 0_u8;
+    catch(NonNull::from(&on_stack).addr(), work)
+}
+
+#[inline]
+fn catch<T>(id: CodeId, work: impl FnOnce() -> T) -> Result<T, Panic> {
+    let outer = RUNNING.replace(Some(id));
     let done = std::panic::catch_unwind(AssertUnwindSafe(work));
-    TURNS.set(TURNS.get() - 1);
+    RUNNING.set(outer);
     done.map_err(Panic::with_orphans)
 }

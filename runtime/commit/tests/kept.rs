@@ -91,6 +91,23 @@ impl Booth {
         Ok(self.till(ctx).settle(ctx.text_key().into()).await?)
     }
 
+    /// Buys four times: in spawned work and in a task, through references that are detached here or there.
+    async fn call_back_from_beside(&mut self, ctx: &Ctx<Self>) {
+        let buy = |is_detached_here: bool| {
+            let me = (*ctx.get::<Booth>(ctx.key().clone())).clone();
+            let me = if is_detached_here { me.detached() } else { me };
+            async move {
+                let me = if is_detached_here { me } else { me.detached() };
+                BoothRef::from(me).buy().await.expect("the call waits for the turn, and is no cycle");
+            }
+        };
+        for is_detached_here in [true, false] {
+            ctx.spawn(buy(is_detached_here), |_, _, ()| ());
+            tokio::spawn(buy(is_detached_here));
+        }
+        pass(SECOND).await;
+    }
+
     async fn seconds_left(&mut self, ctx: &Ctx<Self>) -> Result<u64, PlatformError> {
         Ok(self.till(ctx).seconds_left().await?)
     }
@@ -142,6 +159,12 @@ impl Till {
     async fn settle(&mut self, ctx: &Ctx<Self>, booth: String) -> bool {
         let answer = ctx.get::<Booth>(booth).background().await.map_err(PlatformError::from);
         answer.is_err_and(|error| matches!(error.kind(), ErrorKind::CallCycle { .. }))
+    }
+
+    /// Calls the till with the next lower key, down to 0. Returns the number of calls.
+    async fn count_down(&mut self, ctx: &Ctx<Self>) -> Result<u64, PlatformError> {
+        let Some(next) = ctx.int_key().checked_sub(1) else { return Ok(0) };
+        Ok(TillRef::from((*ctx.get::<Till>(next)).clone().detached()).count_down().await? + 1)
     }
 
     async fn seconds_left(&self, ctx: &Ctx<Self>) -> u64 {
@@ -224,9 +247,23 @@ async fn spawned_work_acts_for_the_turn_that_has_detached_its_reference_or_for_n
 async fn a_ring_through_a_kept_reference_is_a_call_cycle() {
     let cluster = start().await;
     for booth in BOOTHS {
-        cluster.get::<Booth>(booth).buy().await.expect("the purchase succeeds");
-        assert_eq!(cluster.get::<Booth>(booth).close().await, Ok(true), "{booth}");
+        for turn in ["that makes the reference", "that finds it"] {
+            assert_eq!(cluster.get::<Booth>(booth).close().await, Ok(true), "{booth}, in the turn {turn}");
+        }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_and_tasks_call_back_through_a_detached_reference_while_their_turn_runs() {
+    let booth = start().await;
+    booth.get::<Booth>("plain").call_back_from_beside().await.expect("the turn ends");
+    let charged = async || booth.get::<Till>(0).charged().await.ok().filter(|charged| charged.len() == 4);
+    eventually(charged).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn detached_references_make_calls_deeper_than_a_chain() {
+    assert_eq!(start().await.get::<Till>(100).count_down().await, Ok(100));
 }
 
 #[tokio::test(start_paused = true)]

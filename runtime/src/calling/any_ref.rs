@@ -128,7 +128,7 @@ impl AnyRef {
     ) -> Result<(RequestId, BootTime, Trail), PlatformError> {
         let current;
         let origin = match &self.origin {
-            Some(origin) if origin.has_escaped() => {
+            Some(origin) if origin.depends_on_user() => {
                 current = self.origin_of_kept(origin);
                 Some(&current)
             }
@@ -170,7 +170,8 @@ impl AnyRef {
 
     #[cold]
     fn origin_of_kept(&self, origin: &Arc<Origin>) -> Arc<Origin> {
-        origin.for_call(|| self.binding.deps.fresh_request())
+        let deps = &self.binding.deps;
+        origin.for_message(deps.owners.is_pool(&origin.grain.ty), || deps.fresh_request())
     }
 
     /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.

@@ -56,8 +56,8 @@ impl<S: Hosted> GrainRef<S> {
         Self::of(self.any.with_context(name.into(), value.into()))
     }
 
-    /// A reference for this turn and the work that it spawns: it has the turn's request context, the default deadline,
-    /// and no chain. In later turns it follows those, as [any kept reference](crate::Ctx::get) does.
+    /// A reference for this turn and the work that it spawns: it has the turn's request context and the default deadline.
+    /// Only the calls that the turn itself makes have its chain. In later turns it follows those, as [any kept reference](crate::Ctx::get) does.
     ///
     /// What it sends from an activation is still fenced by that activation's lease. In the turn of a message, a reminder
     /// or a `#[once]` method, its calls get that turn's ids.

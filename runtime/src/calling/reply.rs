@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     tasks::note_woken_task,
-    unwind::{ORPHANS, TURNS},
+    unwind::{ORPHANS, running_code},
 };
 
 /// Where the result of one call goes. Dropping it unanswered tells the caller `Unknown`; if that is
@@ -183,7 +183,7 @@ impl AnyReply {
     #[inline(never)]
     fn abandon(&mut self) {
         let to = std::mem::replace(&mut self.0, ReplyTo::Nobody);
-        if std::thread::panicking() && TURNS.get() > 0 {
+        if std::thread::panicking() && running_code().is_some() {
             let orphan = move |error| Self(to).fail(error);
             ORPHANS.with_borrow_mut(|orphans| orphans.push(Box::new(orphan)));
         }

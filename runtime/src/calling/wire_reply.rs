@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     tasks::note_woken_task,
-    unwind::{ORPHANS, TURNS},
+    unwind::{ORPHANS, running_code},
 };
 
 /// Where an encoded outcome goes. If it is dropped unanswered, the caller gets `Unknown`.
@@ -80,7 +80,7 @@ impl Drop for WireReply {
         // The receiver of `One` notices the dropped sender by itself.
         if let WireTo::Lane(to) = std::mem::replace(&mut self.0, WireTo::Nobody) {
             let say = move |error: PlatformError| answer(&to, Err(error.into()));
-            match std::thread::panicking() && TURNS.get() > 0 {
+            match std::thread::panicking() && running_code().is_some() {
                 true => ORPHANS.with_borrow_mut(|o| o.push(Box::new(say))),
                 false => say(unanswered().into()),
             }

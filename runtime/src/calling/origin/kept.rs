@@ -4,6 +4,9 @@
 //! still has it, or when its shared turn waits and other turns can run. While an activation has an escaped origin, each of
 //! its turns enters its own origin in a thread-local for every poll. An escaped reference takes context, chain and deadline
 //! from there. The turns of other activations pay only for reading the count.
+//!
+//! A detached reference has no chain, so that spawned work can call back. But while the turn that has detached it makes a
+//! call with it, that turn waits. Such a call gets the turn's chain.
 
 use std::{
     cell::RefCell,
@@ -13,10 +16,13 @@ use std::{
     },
 };
 
-use millet_core::{BootTime, Chain, RequestId};
+use millet_core::{BootTime, Chain, RequestId, limits::CHAIN_FRAMES};
 
 use super::{Ids, Origin};
-use crate::calling::header::Trail;
+use crate::{
+    calling::header::Trail,
+    unwind::{CodeId, running_code},
+};
 
 thread_local! {
     static ENTERED: RefCell<Option<Code>> = const { RefCell::new(None) };
@@ -52,6 +58,8 @@ pub(crate) struct Escape {
     /// Its activation counts it.
     has_escaped: AtomicBool,
     has_turn_ended: AtomicBool,
+    /// The code of the turn that has detached it.
+    detached_in: Option<CodeId>,
 }
 
 /// Who uses a reference now.
@@ -83,9 +91,14 @@ impl Origin {
         }
     }
 
-    #[inline(always)]
-    pub(crate) fn has_escaped(self: &Arc<Self>) -> bool {
+    fn has_escaped(self: &Arc<Self>) -> bool {
         self.turn().escape.has_escaped.load(Ordering::Acquire)
+    }
+
+    /// Whether a call must ask [`for_message`](Self::for_message).
+    #[inline(always)]
+    pub(crate) fn depends_on_user(&self) -> bool {
+        matches!(self.ids, Ids::Detached(_)) || self.escape.has_escaped.load(Ordering::Acquire)
     }
 
     pub(crate) fn used_by(self: &Arc<Self>) -> UsedBy {
@@ -105,16 +118,38 @@ impl Origin {
         })
     }
 
-    /// The origin of a call that is made now. `fresh` gives a new request id.
-    pub(crate) fn for_call(self: &Arc<Self>, fresh: impl FnOnce() -> RequestId) -> Arc<Self> {
+    /// The origin of one message that is sent now. `fresh` gives a new request id. A worker of a pool may call its own key
+    /// through a detached reference, because another worker answers.
+    pub(crate) fn for_message(
+        self: &Arc<Self>,
+        is_pool: bool,
+        fresh: impl FnOnce() -> RequestId,
+    ) -> Arc<Self> {
+        let (turn, code) = (self.turn(), self.escape.detached_in);
+        let turn_waits =
+            code.is_some() && code == running_code() && !turn.escape.has_turn_ended.load(Ordering::Acquire);
+        // Programs detach references to make calls deeper than a chain may be.
+        let has_room = turn.trail.chain().frames().len() < CHAIN_FRAMES / 2;
+        if !turn_waits || !has_room || is_pool {
+            return self.for_user(fresh);
+        }
+        let trail = Trail::new(turn.trail.chain().clone(), self.trail.context().cloned());
+        let calls = self.calls.fetch_add(1, Ordering::Relaxed).into();
+        let mut chained = self.detached_with(trail, self.deadline, self.request);
+        chained.calls = calls;
+        Arc::new(chained)
+    }
+
+    /// The origin for the code that uses this one now.
+    fn for_user(self: &Arc<Self>, fresh: impl FnOnce() -> RequestId) -> Arc<Self> {
         match self.used_by() {
             UsedBy::OwnTurn => self.clone(),
             // Stored retries depend on how detached references number their calls.
             UsedBy::OtherTurn(turn) if matches!(self.ids, Ids::Detached(_)) => {
-                turn.detached_with(turn.trail.clone(), turn.deadline, fresh())
+                Arc::new(turn.detached_with(turn.trail.clone(), turn.deadline, fresh()))
             }
             UsedBy::OtherTurn(turn) => turn,
-            UsedBy::Outside => self.detached_with(Trail::default(), BootTime::NEVER, fresh()),
+            UsedBy::Outside => Arc::new(self.detached_with(Trail::default(), BootTime::NEVER, fresh())),
         }
     }
 
@@ -129,12 +164,22 @@ impl Origin {
 
     /// An origin with the context of the turn that uses this one now, and without its chain and deadline.
     pub(crate) fn detached(self: &Arc<Self>, request: RequestId) -> Arc<Self> {
-        let now = self.for_call(|| request);
-        now.detached_with(Trail::new(Chain(None), now.trail.context().cloned()), BootTime::NEVER, request)
+        let now = self.for_user(|| request);
+        let trail = Trail::new(Chain(None), now.trail.context().cloned());
+        let mut detached = now.detached_with(trail, BootTime::NEVER, request);
+        detached.escape.detached_in = running_code().filter(|_| !now.is_in_own_work());
+        Arc::new(detached)
     }
 
-    fn detached_with(self: &Arc<Self>, trail: Trail, deadline: BootTime, request: RequestId) -> Arc<Self> {
-        Arc::new(Self {
+    /// Whether this thread runs work that the turn has spawned.
+    fn is_in_own_work(self: &Arc<Self>) -> bool {
+        let is_own =
+            |code: &Code| matches!(code, Code::Work(turn) if turn.as_ptr() == Arc::as_ptr(self.turn()));
+        ENTERED.try_with(|entered| entered.borrow().as_ref().is_some_and(is_own)).unwrap_or(false)
+    }
+
+    fn detached_with(self: &Arc<Self>, trail: Trail, deadline: BootTime, request: RequestId) -> Self {
+        Self {
             grain: self.grain.clone(),
             deadline,
             request,
@@ -146,7 +191,7 @@ impl Origin {
             refused: 0.into(),
             ids: Ids::Detached(self.turn().clone()),
             escape: Escape::default(),
-        })
+        }
     }
 }
 
