@@ -8,7 +8,7 @@ use std::{
 };
 
 use crate::hooks::{TurnHook, run::Hooks};
-use millet_commit::inbox::OnDrop;
+use millet_commit::inbox::Parts;
 use millet_core::{
     Clock, GrainType, ServiceInfo, labels, limits,
     model::TypeDecl,
@@ -296,8 +296,8 @@ impl RuntimeBuilder {
             declared_slots: OnceLock::new(),
             spawner,
         });
-        if let Some(on_drop) = deps.resources.values().find_map(|any| any.downcast_ref::<OnDrop>()) {
-            deps.commits.set_on_drop(on_drop.clone());
+        if let Some(parts) = deps.resources.values().find_map(|any| any.downcast_ref::<Arc<dyn Parts>>()) {
+            deps.commits.set_parts(parts.clone());
         }
         let mut hosts = Hosts::default();
         let mut bindings: [Bindings; STRIPES] = Default::default();

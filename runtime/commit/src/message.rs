@@ -1,5 +1,6 @@
 //! A message as an inbox stores it: a byte for its format, and its fields as a MessagePack array. A second
-//! array has the fields that came after 0.1.1, which does not read that far.
+//! array has the fields that came after 0.1.1, which does not read that far. A third says
+//! which part of a parked message could not be read.
 
 use std::sync::Arc;
 
@@ -7,7 +8,10 @@ use bytes::Bytes;
 use millet_core::{BootTime, Envelope, GrainId, MethodId, RequestId, limits::RETRY_ENTRY};
 use serde::{Deserialize, Serialize};
 
-use crate::{Retry, wire};
+use crate::{
+    Retry,
+    wire::{self, Reader},
+};
 
 const FORMAT: u8 = 1;
 /// The method of the messages by which a grain removes its expired answers, and its expired history.
@@ -37,12 +41,31 @@ pub struct Message {
     /// Whether its calls get their ids by callee (T14). Not if a build up to 0.1.1 may have tried it, or may still.
     #[serde(skip)]
     pub has_ids_by_callee: bool,
+    /// What the build that has parked it could not read. `None` if it has no [`Parts`], or a build up to 0.1.2 has parked it.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub unread: Option<Unread>,
 }
 
-/// Returns what is left of a message after an operator has skipped the part with this number, or else dropped it. `None`
-/// if it has no such parts. A node finds it among its resources; topics use it for their batches.
+/// The parts of a message that its receiver could not read.
 #[doc(hidden)]
-pub type OnDrop = Arc<dyn Fn(&Message, Option<u64>) -> Option<Message> + Send + Sync>;
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Unread {
+    /// The number of the first, if there is any.
+    pub first: Option<u64>,
+}
+
+/// Knows the messages that consist of numbered parts, as the batches of topics do. A node finds an `Arc<dyn Parts>` among
+/// its resources.
+#[doc(hidden)]
+pub trait Parts: Send + Sync {
+    /// What is left of a message after an operator has skipped the part with this number, or else dropped it. `None` if it
+    /// has no such parts.
+    fn rest(&self, sent: &Message, skipped: Option<u64>) -> Option<Message>;
+
+    /// `None` for a message without parts. `can_read` says whether the receiver's method reads such arguments.
+    fn unread(&self, sent: &Message, can_read: &dyn Fn(Bytes) -> bool) -> Option<Unread>;
+}
 
 /// When and why a message was parked.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -56,7 +79,7 @@ pub struct Parked {
 impl Message {
     /// A message without request id and context.
     pub fn new(from: GrainId, method: &str, args: Bytes, sent_ms: u64) -> Self {
-        let (request, context, parked, version, has_ids_by_callee) = Default::default();
+        let (request, context, parked, version, has_ids_by_callee, unread) = Default::default();
         Self {
             from,
             method: method.to_owned(),
@@ -67,6 +90,7 @@ impl Message {
             parked,
             version,
             has_ids_by_callee,
+            unread,
         }
     }
 
@@ -75,8 +99,12 @@ impl Message {
         let mut body = Vec::with_capacity(96 + self.args.len());
         body.push(FORMAT);
         rmp_serde::encode::write(&mut body, self).expect("plain data always encodes");
-        if self.version.is_some() || self.has_ids_by_callee {
+        let unread = self.unread.filter(|_| self.parked.is_some());
+        if self.version.is_some() || self.has_ids_by_callee || unread.is_some() {
             rmp_serde::encode::write(&mut body, &(self.version, self.has_ids_by_callee)).expect("as above");
+        }
+        if let Some(unread) = unread {
+            rmp_serde::encode::write(&mut body, &unread).expect("as above");
         }
         body.into()
     }
@@ -88,7 +116,9 @@ impl Message {
         reader.set_max_depth(32);
         let mut message = Self::deserialize(&mut reader).ok()?;
         if !rest.is_empty() {
-            (message.version, message.has_ids_by_callee) = wire::decode(rest).ok()?;
+            let mut reader = Reader::new(rest);
+            (message.version, message.has_ids_by_callee) = reader.first().ok()?;
+            message.unread = reader.following();
         }
         Some(message)
     }
@@ -141,6 +171,11 @@ mod tests {
         let later = Message { version: Some(2), has_ids_by_callee: true, ..message.clone() };
         assert_eq!(later.encode(), [stored, &b"\x92\x02\xc3"[..]].concat());
         assert_eq!(wire::decode(&later.encode()[1..]), Ok(message), "as 0.1.1 reads it");
-        assert_eq!(Message::decode(&later.encode()), Some(later));
+        assert_eq!(Message::decode(&later.encode()), Some(later.clone()));
+
+        let batch = Message { unread: Some(Unread { first: Some(17) }), ..later.clone() };
+        assert_eq!(batch.encode(), [stored, &b"\x92\x02\xc3\x91\x11"[..]].concat());
+        assert_eq!(wire::decode(&batch.encode()[stored.len()..]), Ok((Some(2), true)), "as 0.1.2 reads it");
+        assert_eq!(Message::decode(&batch.encode()), Some(batch));
     }
 }

@@ -247,23 +247,23 @@ fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
 }
 
 /// Reads a value, and then what follows it.
-struct Reader<'a>(rmp_serde::Deserializer<rmp_serde::decode::ReadRefReader<'a, [u8]>>);
+pub(crate) struct Reader<'a>(rmp_serde::Deserializer<rmp_serde::decode::ReadRefReader<'a, [u8]>>);
 
 impl<'a> Reader<'a> {
-    fn new(bytes: &'a [u8]) -> Self {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
         let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
         // Skipping an unknown field recurses, and a peer chooses how deep.
         reader.set_max_depth(32);
         Self(reader)
     }
 
-    fn first<T: DeserializeOwned>(&mut self) -> Result<T, ErrorKind> {
+    pub(crate) fn first<T: DeserializeOwned>(&mut self) -> Result<T, ErrorKind> {
         T::deserialize(&mut self.0)
             .map_err(|e| ErrorKind::BadArgument { why: format!("a call to a node: {e}") })
     }
 
     /// `None` where an older build has sent nothing more.
-    fn following<T: DeserializeOwned>(&mut self) -> Option<T> {
+    pub(crate) fn following<T: DeserializeOwned>(&mut self) -> Option<T> {
         T::deserialize(&mut self.0).ok()
     }
 }

@@ -54,7 +54,7 @@ impl NodeBuilder {
     pub fn topics(self, topics: &[&dyn topics::AnyTopic]) -> Self {
         let registry = millet_system_grains::topics::Registry::new(topics);
         self.resource(registry.clone())
-            .resource(millet_system_grains::topics::on_drop(registry))
+            .resource(millet_system_grains::topics::parts(registry))
             .install("topics", millet_system_grains::topics::install)
             .offer::<topics::outside::PartitionService>()
             .offer::<topics::outside::PublisherService>()

@@ -142,8 +142,8 @@ pub(crate) fn arguments(parameter: &str, batch: &JsonBatch) -> Result<Bytes, Err
     millet_codec::calls::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
 }
 
-/// Begins the error for a message that does not fit its type. It is a stored format, and frozen: the error passes through
-/// serde as a text, and a parked batch stores nothing else of it.
+/// Begins the error for a message that does not fit its type. It is frozen, because builds up to 0.1.2 store and look for
+/// nothing else in a parked batch.
 pub(crate) fn unreadable_mark(topic: &str, partition: u32, offset: u64) -> String {
     format!("message {offset} of {topic}:{partition} is no ")
 }

@@ -49,7 +49,7 @@ pub use batch::{Batch, Message, Position, Status};
 pub use handle::{TopicHandle, Topics};
 pub use in_turn::{Start, TopicCtx, TurnTopic};
 use millet_core::{ErrorKind, PlatformError};
-use millet_runtime::{Ctx, Grain, RuntimeBuilder, commit::inbox::OnDrop};
+use millet_runtime::{Ctx, Grain, RuntimeBuilder, commit::inbox::Parts};
 pub use registry::Registry;
 pub use topic::{AnyTopic, Topic};
 
@@ -78,8 +78,8 @@ pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
 }
 
 /// The resource by which a node's subscribers hear of the messages that an operator drops or skips.
-pub fn on_drop(registry: Registry) -> OnDrop {
-    Arc::new(move |sent, offset| parked::rest(&registry, sent, offset))
+pub fn parts(registry: Registry) -> Arc<dyn Parts> {
+    Arc::new(parked::Batches(registry))
 }
 
 const fn millis(time: Duration) -> u64 {

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use millet_runtime::commit::inbox::Message;
+use bytes::Bytes;
+use millet_runtime::commit::inbox::{Message, Parts, Unread};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::topics::{
@@ -16,8 +17,27 @@ use crate::topics::{
 /// The type of the grains that send batches.
 const FEED: &str = "millet.TopicFeed";
 
+/// The parts of a batch are its messages, numbered by their offsets.
+pub(crate) struct Batches(pub(crate) Registry);
+
+impl Parts for Batches {
+    fn rest(&self, sent: &Message, skipped: Option<u64>) -> Option<Message> {
+        rest(&self.0, sent, skipped)
+    }
+
+    fn unread(&self, sent: &Message, can_read: &dyn Fn(Bytes) -> bool) -> Option<Unread> {
+        let (parameter, mut batch) = decode(sent)?;
+        let all = std::mem::take(&mut batch.messages);
+        let reads =
+            |messages| arguments(&parameter, &JsonBatch { messages, ..batch.clone() }).is_ok_and(can_read);
+        // If the method reads no batch at all, no single message is at fault.
+        let first = reads(Vec::new()).then(|| all.into_iter().find(|message| !reads(vec![message.clone()])));
+        Some(Unread { first: first.flatten().map(|message| message.offset) })
+    }
+}
+
 /// What is left of a batch after an operator has skipped the message with this `offset`, or else dropped the batch.
-pub(crate) fn rest(registry: &Registry, sent: &Message, offset: Option<u64>) -> Option<Message> {
+fn rest(registry: &Registry, sent: &Message, offset: Option<u64>) -> Option<Message> {
     let (parameter, mut batch) = decode(sent)?;
     let removed = match (offset, unread_offset(sent, &batch)) {
         (Some(offset), _) => vec![offset],
@@ -52,9 +72,12 @@ fn decode(sent: &Message) -> Option<(String, JsonBatch)> {
     millet_codec::calls::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
 }
 
-/// The message that the subscriber's build could not read. This is the one place that reads a parked
-/// error's text, which is all that any build stores of it.
+/// The first message that the subscriber's build could not read.
 fn unread_offset(sent: &Message, batch: &JsonBatch) -> Option<u64> {
+    if let Some(unread) = sent.unread {
+        return unread.first;
+    }
+    // Builds up to 0.1.2 store only the error's text.
     let (why, mut offsets) =
         (&sent.parked.as_ref()?.why, batch.messages.iter().map(|message| message.offset));
     offsets.find(|offset| why.contains(&unreadable_mark(&batch.topic, batch.partition, *offset)))
@@ -67,10 +90,23 @@ fn unreadable<'a>(registry: &Registry, batch: &'a JsonBatch) -> impl Iterator<It
 
 #[cfg(test)]
 mod tests {
+    use millet_core::{GrainId, GrainType};
+    use millet_runtime::commit::inbox::Parked;
+
     use super::*;
 
     #[test]
-    fn the_mark_of_an_unreadable_message_is_what_released_builds_have_stored() {
-        assert_eq!(unreadable_mark("trades", 3, 17), "message 17 of trades:3 is no ");
+    fn only_a_batch_that_a_released_build_has_parked_is_judged_by_its_text() {
+        let message = |offset| JsonMessage { offset, at_ms: 0, key: "k".into(), json: "1".into() };
+        let messages = vec![message(16), message(17)];
+        let batch = JsonBatch { topic: "trades".into(), partition: 3, messages, ..JsonBatch::default() };
+        let mut sent = Message::new(GrainId::new(GrainType::new(FEED).unwrap(), 0), "on", Bytes::new(), 0);
+        sent.parked =
+            Some(Parked { at_ms: 0, why: "bad argument: message 17 of trades:3 is no Trade".into() });
+        assert_eq!(unread_offset(&sent, &batch), Some(17));
+        for first in [None, Some(16)] {
+            sent.unread = Some(Unread { first });
+            assert_eq!(unread_offset(&sent, &batch), first);
+        }
     }
 }

@@ -8,7 +8,7 @@ use millet::{
     testing::{Cluster, eventually, grain_id, pass},
     topics::{Batch, Start, Topic, TopicCtx, Topics, outside::PartitionService},
 };
-use millet_runtime::commit::inbox::{Order, Verb};
+use millet_runtime::commit::inbox::{Message, Order, Unread, Verb};
 use millet_system_grains::data::ImportOptions;
 use serde::{Deserialize, Serialize};
 
@@ -215,6 +215,9 @@ async fn a_message_that_the_old_build_cannot_read_arrives_after_the_upgrade() {
 async fn a_drop_of_an_unreadable_batch_spares_its_sound_messages() {
     let mut cluster = watching().await;
     publish_draws!(cluster, unversioned);
+    let grain = grain_id::<old::PurseService>(1);
+    let stored = cluster.store().inbox(&grain, parked(&cluster, &grain).await, 1).await.unwrap();
+    assert_eq!(Message::decode(&stored.items[0].body).unwrap().unread, Some(Unread { first: Some(25) }));
     order(&cluster, Verb::Drop).await;
     until_counts(&cluster, 1, (98, 2)).await;
 }

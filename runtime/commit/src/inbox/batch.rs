@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, CallError, Envelope, ErrorKind, Outcome, PlatformError, Ran, sabotage,
+    AppError, CallError, Envelope, ErrorKind, MethodId, Outcome, PlatformError, Ran, sabotage,
     store::{MessageId, Outgoing, StoreError},
 };
 use parking_lot::Mutex;
@@ -146,8 +146,7 @@ impl BorrowedGrain<'_> {
             (&next.entry, |error: ErrorKind| fault_and_reason(error.into()));
         let ran = match &next.step {
             Step::Park(why) => {
-                let (to, body) =
-                    (self.active.owner().grain(), parked(message, why, self.active.node().clock.wall_ms()));
+                let (to, body) = (self.active.owner().grain(), parked(&self.active, message, why));
                 self.active.state().sent.0.push(Outgoing { to, due_ms: MessageId::NEVER_MS, body });
                 Ok(())
             }
@@ -185,11 +184,14 @@ fn fault_of(error: &StoreError) -> Option<Fault> {
     }
 }
 
-fn parked(message: &Message, why: &str, at_ms: u64) -> Bytes {
-    match message.method == UNREADABLE {
-        true => message.args.clone(),
-        false => Message { parked: Some(Parked { at_ms, why: why.to_owned() }), ..message.clone() }.encode(),
+fn parked(active: &Active, message: &Message, why: &str) -> Bytes {
+    if message.method == UNREADABLE {
+        return message.args.clone();
     }
+    let can_read = |args| active.resident.check_arguments(MethodId::of(&message.method), args).is_ok();
+    let unread = active.node().parts.get().and_then(|parts| parts.unread(message, &can_read));
+    let parked = Some(Parked { at_ms: active.node().clock.wall_ms(), why: why.to_owned() });
+    Message { parked, unread, ..message.clone() }.encode()
 }
 
 /// A turn's error, for an operator.

@@ -37,7 +37,7 @@ use millet_core::{
 
 use crate::{Active, Commits};
 pub use crate::{
-    message::{Message, OnDrop, Parked},
+    message::{Message, Parked, Parts, Unread},
     node::waking::HORIZON,
     wire::{Order, Verb},
 };

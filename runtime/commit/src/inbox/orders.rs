@@ -1,6 +1,8 @@
 //! Operators' commands to retry or drop messages. Only the receiver's activation may remove one, so the command runs there.
 //! A type without a host has no activation, so any node drops its messages, under a token that later hosts outrank.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use millet_core::{
     CallError, ErrorKind, GrainId, PlatformError, limits,
@@ -10,7 +12,7 @@ use millet_core::{
 use crate::{
     Active, Node,
     errors::unanswered,
-    message::{Message, OnDrop},
+    message::{Message, Parts},
     node::reading::FIRST_PARKED,
     rules::{deaths::ACTIVATION, millis},
     save::changes::InboxChange,
@@ -18,10 +20,10 @@ use crate::{
 };
 
 impl Node {
-    /// Sets the node's [`OnDrop`], once.
+    /// Sets the node's [`Parts`], once.
     #[doc(hidden)]
-    pub fn set_on_drop(&self, on_drop: OnDrop) {
-        self.on_drop.get_or_init(|| on_drop);
+    pub fn set_parts(&self, parts: Arc<dyn Parts>) {
+        self.parts.get_or_init(|| parts);
     }
 
     /// Has a grain carry out an order for one page of messages. Returns their number.
@@ -57,7 +59,7 @@ impl Node {
         let mut messages = store.inbox(inbox.grain, first, limits::PAGE_ITEMS).await?.items;
         messages.retain(|message| message.id <= last);
         let rest = messages.iter().filter_map(|stored| {
-            let rest = self.on_drop.get()?(&Message::decode(&stored.body)?, None)?;
+            let rest = self.parts.get()?.rest(&Message::decode(&stored.body)?, None)?;
             Some(Outgoing {
                 to: inbox.grain.clone(),
                 due_ms: 0,
@@ -107,8 +109,8 @@ impl Active {
         };
         let rest = match verb {
             Verb::Retry | Verb::RetryAnyVersion => message,
-            Verb::Drop => self.node().on_drop.get()?(&message, None)?,
-            Verb::Skip(part) => self.node().on_drop.get()?(&message, Some(part))?,
+            Verb::Drop => self.node().parts.get()?.rest(&message, None)?,
+            Verb::Skip(part) => self.node().parts.get()?.rest(&message, Some(part))?,
         };
         Some(self.unparked(rest, verb).encode())
     }

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use crate::{
     Retry, Try,
     fields::drops::Drops,
-    message::OnDrop,
+    message::Parts,
     rules::{allowance::Allowances, plan::Failures},
     tries::LastCalls,
 };
@@ -52,7 +52,7 @@ pub struct Node {
     pub(crate) is_upgraded: AtomicBool,
     /// The [`Viewer`](crate::watch::Viewer), if the program has views.
     pub(crate) viewer: OnceLock<Box<dyn Any + Send + Sync>>,
-    pub(crate) on_drop: OnceLock<OnDrop>,
+    pub(crate) parts: OnceLock<Arc<dyn Parts>>,
     /// Held by stored work that runs alone (T17).
     alone: Arc<tokio::sync::Mutex<()>>,
     /// Calls of `#[once]` methods that a retry of their turn would double.
@@ -82,7 +82,7 @@ impl Node {
             failures,
             is_upgraded,
             viewer,
-            on_drop: OnceLock::new(),
+            parts: OnceLock::new(),
             last_calls: Arc::default(),
             allowances: Mutex::default(),
             alone: Arc::default(),
