@@ -16,10 +16,10 @@ export function operatorButton(text, subject, action) {
 }
 
 /** @param {Admin.NodeState} target @param {Admin.NodeState[]} all */
-export function drainButton({ id, name, state }, all) {
+export function drainButton({ id, name, state, isSetAside }, all) {
   // The audit shows what is sent, and people know nodes by name.
   const node = all.some((other) => other.name === name && other.id !== id) ? id : name;
-  return state === "draining"
+  return state === "draining" || isSetAside
     ? writeButton("Undrain", name, (options) => ask("UndrainNode", { node, options }))
     : writeButton("Drain", name, (options) => ask("DrainNode", { node, options }));
 }

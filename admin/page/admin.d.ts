@@ -42,6 +42,7 @@ declare namespace Admin {
   interface DrainNodeRequest { node: string; options?: WriteOptions }
   interface DrainNodeResponse { result?: WriteResult; activations: string; shards: string }
   interface Event { revision: string; kind: string; what: string; timeMs: string; node: string; nodeName: string; session: string; subject: string; grant: string; why: string; index: number }
+  interface FailingLink { from: string; to: string }
   interface GetActivityRequest { type: string }
   interface GetActivityResponse { endMs: string; stepMs: number; steps: Traffic[]; lastMinute?: Traffic; types: TypeTraffic[]; hot: HotGrain[]; slow: SlowGrain[]; notes: string[]; methods: MethodTraffic[]; errors: MethodError[] }
   interface GetCallerRequest {  }
@@ -57,7 +58,7 @@ declare namespace Admin {
   interface GetStateRequest { name?: GrainName; state: string }
   interface GetStateResponse { states: StoredState[] }
   interface GetStatusRequest {  }
-  interface GetStatusResponse { cluster: string; version: string; health: string; revision: string; groups: GroupState[]; members: MemberState[]; nodes: NodeState[]; types: TypeCount[]; warnings: string[]; leases?: string; unowned: UnownedShards[] }
+  interface GetStatusResponse { cluster: string; version: string; health: string; revision: string; groups: GroupState[]; members: MemberState[]; nodes: NodeState[]; types: TypeCount[]; warnings: string[]; leases?: string; unowned: UnownedShards[]; failingLinks: FailingLink[] }
   interface GrainFailure { agoMs: string; method: string; what: string }
   interface GrainFilter { type: string; node: string; idleMs: string; mailbox: number; runningMs: string; quarantined: boolean }
   interface GrainMethod { name: string; arguments: string[]; outside: boolean }
@@ -100,7 +101,7 @@ declare namespace Admin {
   interface MessageFilter { type: string; key?: string; id?: string }
   interface MethodError { name?: GrainName; nodeName: string; method: string; timeMs: string; text?: string }
   interface MethodTraffic { method: string; lastMinute?: Traffic }
-  interface NodeState { id: string; name: string; session: string; state: string; peerAddr: string; apiAddr: string; answers: boolean; version: string; lag: string; sessionAgeMs: string; uptimeMs: string; activations: string; turns: string; ready: boolean; validForMs: string; memoryBytes: string; types: string[]; member: string; quarantined: string; certificateEndsInMs?: string; labels: Record<string, string>; waitsFor: string; build: string; files: DataFileState[] }
+  interface NodeState { id: string; name: string; session: string; state: string; peerAddr: string; apiAddr: string; answers: boolean; version: string; lag: string; sessionAgeMs: string; uptimeMs: string; activations: string; turns: string; ready: boolean; validForMs: string; memoryBytes: string; types: string[]; member: string; quarantined: string; certificateEndsInMs?: string; labels: Record<string, string>; waitsFor: string; build: string; files: DataFileState[]; isSetAside: boolean }
   interface OperationRecord { operationId: string; method: string; timeMs: string; from: string; request: string; outcome: string }
   interface Owner { node: string; nodeName: string; session: string; grant: string; generation: number; shard?: number }
   interface Page { size: number; token: string }

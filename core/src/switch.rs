@@ -240,11 +240,27 @@ pub enum Rule {
     Repeatable,
     /// A hook's shard stops being held before it is handed over.
     HookHeld,
+    /// A member whose links fail gives up its leadership.
+    N1,
+    /// A leader hands over before it expires most sessions.
+    N2,
+    /// A node that has stood still reports no failing link.
+    N3,
+    /// Nodes are set aside until the others reach each other.
+    N4,
+    /// A node that is set aside and keeps its grains is renewed no more.
+    N4Stop,
+    /// Too many nodes are never set aside, and a node returns only after its links have held.
+    N5,
+    /// A client stays with a member that forwards while the leader does not answer it.
+    N6,
+    /// A connection that has gone silent is replaced.
+    N6Redial,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 117] = [
+    pub const ALL: [Rule; 125] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -362,6 +378,14 @@ impl Rule {
         Rule::C7Parts,
         Rule::Repeatable,
         Rule::HookHeld,
+        Rule::N1,
+        Rule::N2,
+        Rule::N3,
+        Rule::N4,
+        Rule::N4Stop,
+        Rule::N5,
+        Rule::N6,
+        Rule::N6Redial,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -242,7 +242,7 @@ fn unowned(UnownedShards { r#type: ty, count, shards, is_hosted }: &UnownedShard
     }
 }
 
-/// Leaders and voters.
+/// Leaders, voters, their zones, and failing links.
 fn members(status: &GetStatusResponse) -> Vec<(Level, String)> {
     let mut found = Vec::new();
     for group in status.groups.iter().filter(|g| g.leader == 0) {
@@ -256,6 +256,8 @@ fn members(status: &GetStatusResponse) -> Vec<(Level, String)> {
     for member in status.members.iter().filter(|m| !m.answers) {
         found.push((Level::Warning, format!("member {} at {} is silent", member.id, member.addr)));
     }
+    found.extend(crate::zones::majority_in_one(status).map(|text| (Level::Warning, text)));
+    found.extend(status::failing_links(status).map(|text| (Level::Warning, text)));
     found
 }
 

@@ -48,6 +48,7 @@ mod top;
 mod version;
 mod when;
 mod write;
+mod zones;
 
 use std::{
     io::{self, IsTerminal as _},

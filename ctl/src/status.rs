@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use millet_proto::admin::{
-    GetStatusRequest, GetStatusResponse, GroupState, Health, MemberState, NodeState, TypeCount,
+    FailingLink, GetStatusRequest, GetStatusResponse, GroupState, Health, MemberState, NodeState, TypeCount,
 };
 
 use crate::{
@@ -42,6 +42,8 @@ const MEMBERS: &[Column<MemberState>] = &[
     col("ANSWERS", |m| yes(m.answers)),
     col("LAG", |m| m.lag.iter().map(u64::to_string).collect::<Vec<_>>().join(",")),
 ];
+const LINKS: &[Column<FailingLink>] =
+    &[col("FROM", |l| l.from.clone()), col("CANNOT REACH", |l| l.to.clone())];
 const TYPES: &[Column<TypeCount>] = &[
     col("TYPE", |t| t.r#type.clone()),
     col("OWNERSHIP", |t| t.ownership.clone()),
@@ -52,6 +54,7 @@ const TYPES: &[Column<TypeCount>] = &[
 /// One word for a node: what the table of sessions says, unless the node itself is worse.
 pub fn state(node: &NodeState) -> String {
     match node {
+        n if n.is_set_aside => "set-aside".into(),
         n if !n.answers => "silent".into(),
         n if n.valid_for_ms == 0 && n.state == "alive" => "frozen".into(),
         n if !n.ready && n.state == "alive" => "not-ready".into(),
@@ -103,6 +106,7 @@ fn screen(status: &GetStatusResponse, colour: bool) -> String {
         Grid::of(&status.groups, GROUPS).plain(),
         Grid::of(&status.members, MEMBERS).plain(),
         nodes(status),
+        Grid::of(&status.failing_links, LINKS).plain(),
         files(&status.nodes),
         Grid::of(&status.types, TYPES).plain(),
     ];
@@ -138,6 +142,12 @@ pub fn files(nodes: &[NodeState]) -> String {
         col("NODES", |row| row[3].clone()),
     ];
     Grid::of(&rows.collect::<Vec<_>>(), COLUMNS).plain()
+}
+
+/// A finding that names the first of the failing links, if there are any.
+pub fn failing_links(status: &GetStatusResponse) -> Option<String> {
+    let (FailingLink { from, to }, count) = (status.failing_links.first()?, status.failing_links.len());
+    Some(format!("{from} cannot reach {to}; milletctl status lists all failing links ({count})"))
 }
 
 pub fn types(types: &[TypeCount]) -> String {

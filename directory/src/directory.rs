@@ -225,6 +225,11 @@ impl Directory {
         let Some(session) = self.valid_session() else {
             return Some("it has no valid session: no leader of the metadata store renews one".into());
         };
+        if self.is_set_aside() {
+            return Some(
+                "it is set aside, because links fail or have failed lately (docs/operate/network.md)".into(),
+            );
+        }
         let is_known = matches!(self.view().session_state(session.id()), Liveness::Alive(_));
         (!is_known).then(|| "its view of the cluster has not got as far as its own session".into())
     }

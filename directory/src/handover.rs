@@ -66,6 +66,35 @@ impl Directory {
         }
     }
 
+    /// Begins a drain for failing links (N4). [`Directory::drain_on`] carries it out.
+    #[doc(hidden)]
+    pub fn set_aside(&self) {
+        self.leaving().set_aside();
+        self.notify_changed();
+    }
+
+    /// Whether this node drains for failing links.
+    #[doc(hidden)]
+    pub fn is_set_aside(&self) -> bool {
+        self.leaving().is_set_aside()
+    }
+
+    /// Ends a drain for failing links. A drain that an operator has asked for goes on.
+    ///
+    /// # Errors
+    /// As [`Directory::undrain`].
+    #[doc(hidden)]
+    pub async fn take_back(&self, until: BootTime) -> Result<(), &'static str> {
+        if self.leaving().is_only_set_aside() { self.undrain(until).await } else { Ok(()) }
+    }
+
+    /// Whether this node has activations or shards.
+    #[doc(hidden)]
+    pub fn holds_grains(&self) -> bool {
+        self.residents().is_some_and(|residents| residents.activations() > 0)
+            || self.shards.read().all().next().is_some()
+    }
+
     /// Makes this node's calls to a sharded type wait until `until`, or until its generation ends. Calls that a grain of the
     /// type waits for still pass. It replaces an earlier pause.
     #[doc(hidden)]

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 const DRAINING: u8 = 1;
 const DEPARTING: u8 = 2;
+/// A drain that the leader has asked for, because links fail (N4).
+const SET_ASIDE: u8 = 4;
 
 /// Whether this node is draining or departing, and so takes no new grains or shards.
 #[derive(Debug, Default)]
@@ -30,9 +32,25 @@ impl Leaving {
         self.0.fetch_or(DEPARTING, Ordering::AcqRel);
     }
 
+    /// As [`Leaving::drain`], for failing links.
+    pub fn set_aside(&self) {
+        self.0.fetch_or(SET_ASIDE, Ordering::AcqRel);
+    }
+
+    /// Whether it drains for failing links.
+    pub fn is_set_aside(&self) -> bool {
+        self.0.load(Ordering::Acquire) & SET_ASIDE != 0
+    }
+
+    /// Whether failing links are the only reason of the drain. If there is another, they are no reason from now on.
+    pub fn is_only_set_aside(&self) -> bool {
+        let others = |bits| (bits != SET_ASIDE).then_some(bits & !SET_ASIDE);
+        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, others).is_err()
+    }
+
     /// Takes a drain back; false: the node departs, and goes on leaving.
     pub fn undrain(&self) -> bool {
-        self.0.fetch_and(!DRAINING, Ordering::AcqRel) & DEPARTING == 0
+        self.0.fetch_and(!(DRAINING | SET_ASIDE), Ordering::AcqRel) & DEPARTING == 0
     }
 }
 

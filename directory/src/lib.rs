@@ -29,7 +29,7 @@
 //! |---|---|---|
 //! | session | `keeper`, `keeper_table` | `keeper_loop` |
 //! | view of the cluster | `view` | `watch` |
-//! | ownership | `leases`, `shards` | `claims`, `draining`, `handover` |
+//! | ownership | `leases`, `shards`, `absence` | `claims`, `draining`, `handover` |
 //! | routing | `cache`, `placement` | `locate`, `place`, `forward`, `trip` |
 //!
 //! [`Directory`] holds the parts together. The crate knows no tonic, no Raft and no activations: it reaches them
@@ -37,6 +37,8 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 
+#[doc(hidden)]
+pub mod absence;
 mod backlog;
 pub mod cache;
 mod call_node;

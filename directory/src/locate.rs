@@ -4,7 +4,7 @@
 
 use millet_core::{
     BootTime, ErrorKind, GrainId, Grant, SessionId, ShardId, hash,
-    model::{Ownership, SessionInfo, ShardState, TypeRow},
+    model::{Ownership, SessionInfo, SessionState, ShardState, TypeRow},
 };
 
 use crate::{
@@ -174,6 +174,13 @@ impl Directory {
                     return Target::Unfit { holder: s.id, grant: route.grant };
                 }
                 Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
+                // A node that is set aside keeps its session, and cannot tell this one where the grain has gone (N4).
+                Liveness::Alive(s)
+                    if s.state == SessionState::Draining && self.deps.peers.is_failing(&s.node.peer_addr) =>
+                {
+                    self.routes.forget(grain, route.grant);
+                    return Target::Wait(format!("{}, which gives {grain} up, is unreachable", s.node.name));
+                }
                 Liveness::Alive(s) => return Target::Peer { peer: s, grant: Some(route.grant) },
                 Liveness::Newer => {
                     return Target::Wait(format!(

@@ -36,6 +36,10 @@ pub trait Peers: Send + Sync + 'static {
     /// Tells the transport that a session has ended: its connections close, whatever is parked on them
     /// ends, nothing from it is accepted any more (G1c).
     fn session_ended(&self, session: SessionId);
+    /// Whether the peer at this address has answered no probe for a TTL (N3).
+    fn is_failing(&self, _addr: &str) -> bool {
+        false
+    }
 }
 
 /// A call on its way to a peer: waits for its outcome. Every call between nodes has one, so it is no boxed future.

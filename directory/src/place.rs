@@ -13,6 +13,12 @@ use crate::{
 };
 
 impl Directory {
+    /// Makes calls to a pool prefer its workers in this zone. Only the first call has effect.
+    #[doc(hidden)]
+    pub fn set_zone(&self, zone: &str) {
+        self.census.zone.get_or_init(|| millet_core::zone::offer(zone));
+    }
+
     /// A type's placement, and the version that calls need. Without the type's code, the placement is the one that
     /// hosts offer.
     pub(crate) fn placement_and_version(&self, view: &View, ty: &GrainType) -> (Placement, Option<u32>) {
@@ -61,7 +67,13 @@ impl Directory {
                 return Target::Wait(format!("asking the hosts of {} for their labels", grain.ty));
             }
             Placement::Random | Placement::LeastLoaded | Placement::Rule(_) | Placement::Pool(_) => {
-                let (hosts, random) = (self.admitted(view, mine, &filter), self.random(placement, grain));
+                let (mut hosts, random) = (self.admitted(view, mine, &filter), self.random(placement, grain));
+                let is_near = |host: &Host| {
+                    self.census.zone.get().is_some_and(|own| view.zone(host.session) == Some(own))
+                };
+                if matches!(placement, Placement::Pool(_)) && hosts.iter().any(is_near) {
+                    hosts.retain(is_near);
+                }
                 placement.choose(grain, &hosts, view.ring(), random).and_then(|node| view.session_of(node))
             }
         };

@@ -10,6 +10,7 @@
 //! | either, after the store was asked | if the grain has moved meanwhile, begin again after the backoff; else give up |
 //! | either, for a sharded type | wait for the shard table to change, or for the backoff |
 //! | not sent: the peer is unreachable | retry with backoff, and at once when the peer's session ends (R26) |
+//! | the same, on a node that is set aside, over a failing link | return it to the caller |
 //! | `Unavailable` from a frozen node | retry for as long as a metadata failover takes (R4) |
 //! | anything else, `Unknown` included | return it to the caller |
 //!
@@ -207,6 +208,12 @@ impl<'d> Trip<'d> {
             }
             // The callee has answered that it, or its store, is unavailable. The wait for it is limited.
             Ok(ErrorKind::Unavailable { what }) if answered => self.wait_for_thaw(what),
+            // A turn that waited for this link would hold up the drain, which has only about a TTL (N4).
+            Ok(kind @ ErrorKind::Unavailable { .. })
+                if self.directory.is_set_aside() && self.directory.deps.peers.is_failing(&peer.addr) =>
+            {
+                Next::Done(fail(kind))
+            }
             Ok(ErrorKind::Unavailable { .. }) => {
                 // Nobody is known to hold it there: placement may choose another node.
                 self.exclude(grant.is_none().then_some(peer.session));

@@ -108,6 +108,11 @@ impl View {
         self.offers.contains_key(&millet_core::pool::hash_offer_id(ty))
     }
 
+    /// What a session offers for [`millet_core::zone::marker`].
+    pub(crate) fn zone(&self, session: SessionId) -> Option<&Offer> {
+        self.offers.get(&millet_core::zone::marker())?.get(&session)
+    }
+
     /// Whether any type is spread in this way.
     pub(crate) fn spreads_any(&self, spread: Spread) -> bool {
         self.offers.values().flat_map(BTreeMap::values).any(|offer| offer.spread == spread)

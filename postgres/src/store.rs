@@ -116,6 +116,18 @@ impl PostgresStore {
         Stats { is_up, connections, ..self.watch.history.lock().stats }
     }
 
+    /// How long its operations in the database have taken.
+    #[doc(hidden)]
+    pub fn latency(&self) -> millet_core::Distribution {
+        self.watch.latency.read()
+    }
+
+    /// How often it has found its database. It looks twice a second.
+    #[doc(hidden)]
+    pub fn answered_polls(&self) -> u64 {
+        self.watch.answered_count.load(Ordering::SeqCst)
+    }
+
     /// Runs an operation on the store that serves.
     async fn route<'a, T, F: Future<Output = Result<T, StoreError>>>(
         &'a self,
@@ -133,7 +145,12 @@ impl PostgresStore {
                     try_join(built_in(source), source::check_unsealed(source)).await.map(|both| both.0)
                 }
                 (true, _) => built_in(source).await,
-                (false, Some(link)) => database(link?).await,
+                (false, Some(link)) => {
+                    let (link, began) = (link?, watch.deps.clock.monotonic());
+                    let answer = database(link).await;
+                    watch.latency.record(watch.deps.clock.monotonic().saturating_sub(began));
+                    answer
+                }
                 (false, None) => Err(crate::error::outdated()),
             };
             match answer {

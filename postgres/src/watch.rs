@@ -9,7 +9,7 @@ use std::sync::{
 };
 
 use millet_core::{
-    sabotage,
+    Histogram, sabotage,
     store::{MovePhase, MoveSource, Severity, StoreError},
 };
 use parking_lot::Mutex;
@@ -48,6 +48,10 @@ pub(crate) struct Watch {
     /// Locked for the whole of a refresh.
     pub(crate) connection: tokio::sync::Mutex<Option<Connection>>,
     refresh_count: AtomicU64,
+    /// The refreshes that have found the database.
+    pub(crate) answered_count: AtomicU64,
+    /// How long operations in the database take.
+    pub(crate) latency: Histogram,
     /// Whether any refresh has ended, also with an error.
     pub(crate) has_refreshed: AtomicBool,
     /// The target that the built-in store is known to be sealed for.
@@ -78,6 +82,8 @@ impl Watch {
             route,
             connection,
             refresh_count,
+            answered_count: AtomicU64::new(0),
+            latency: Histogram::default(),
             has_refreshed: AtomicBool::new(false),
             sealed_for,
         }
@@ -115,6 +121,7 @@ impl Watch {
                 tracing::warn!(database = self.settings.name(), %error, "the database cannot be used");
             }
         }
+        self.answered_count.fetch_add(found.is_ok().into(), Ordering::SeqCst);
         let mut route = self.route.lock();
         route.is_built_in =
             found.as_ref().map_or(route.is_built_in, |link| link.phase() == MovePhase::Waiting);

@@ -76,6 +76,9 @@ pub struct GetStatusResponse {
     /// The types that have shards without an owner. That is normal for a moment after a crash.
     #[prost(message, repeated, tag = "20")]
     pub unowned: ::prost::alloc::vec::Vec<UnownedShards>,
+    /// From the reports of all nodes, as the metadata leader has them.
+    #[prost(message, repeated, tag = "21")]
+    pub failing_links: ::prost::alloc::vec::Vec<FailingLink>,
 }
 impl ::prost::Name for GetStatusResponse {
     const NAME: &'static str = "GetStatusResponse";
@@ -85,6 +88,25 @@ impl ::prost::Name for GetStatusResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.GetStatusResponse".into()
+    }
+}
+/// A node whose probes of a running peer have had no answer for a TTL.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailingLink {
+    #[prost(string, tag = "1")]
+    pub from: ::prost::alloc::string::String,
+    /// A node's name, or "database".
+    #[prost(string, tag = "2")]
+    pub to: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FailingLink {
+    const NAME: &'static str = "FailingLink";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.FailingLink".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.FailingLink".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -224,6 +246,9 @@ pub struct NodeState {
     pub build: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "24")]
     pub files: ::prost::alloc::vec::Vec<DataFileState>,
+    /// It hosts nothing and is not ready, because links fail or have failed lately.
+    #[prost(bool, tag = "25")]
+    pub is_set_aside: bool,
 }
 impl ::prost::Name for NodeState {
     const NAME: &'static str = "NodeState";

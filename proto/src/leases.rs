@@ -204,6 +204,7 @@ impl From<Keepalive> for wire::KeepaliveRequest {
             activations: k.activations,
             reserve_ms: k.reserve_ms,
             at: String::new(),
+            links: None,
             forwarded: false,
         }
     }
@@ -238,6 +239,7 @@ impl From<KeepaliveAnswer> for wire::KeepaliveResponse {
             ended: a.ended.unwrap_or_default().into_iter().map(|s| s.0).collect(),
             reserved_ms: a.reserved_ms,
             cluster_ms: a.cluster_ms,
+            standing: wire::Standing::Unspecified.into(),
         }
     }
 }

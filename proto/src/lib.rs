@@ -13,6 +13,7 @@ pub mod codec;
 pub mod common;
 pub mod frame;
 pub mod leases;
+mod links;
 pub mod peer;
 pub mod permission;
 pub mod state;

@@ -70,8 +70,9 @@ fn box_unary_calls(code: &str) -> String {
     boxed
 }
 
-const FILES: [&str; 20] = [
+const FILES: [&str; 21] = [
     "common",
+    "links",
     "meta",
     "raft",
     "state",

@@ -36,6 +36,7 @@
 pub mod backup;
 #[cfg(feature = "member")]
 pub mod client;
+#[cfg(feature = "member")]
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;

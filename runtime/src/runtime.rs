@@ -104,6 +104,13 @@ impl Runtime {
         self.deps.retries.lock().stats
     }
 
+    /// The calls of references, by whose grain was called and by their outcome. Those that a grain on this node has answered
+    /// are left out, because they take only nanoseconds.
+    #[doc(hidden)]
+    pub fn call_outcomes(&self) -> Vec<(&'static str, &'static str, u64)> {
+        millet_core::outcomes::CallOutcomes::sums(&self.deps.counters.outcomes)
+    }
+
     /// What this runtime has done so far.
     pub fn stats(&self) -> RuntimeStats {
         let mut stats = self.deps.counters.read();

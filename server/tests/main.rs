@@ -17,6 +17,7 @@ mod edge;
 mod floods;
 mod grains;
 mod memory_bound;
+mod network;
 mod node;
 mod observe;
 mod otlp;

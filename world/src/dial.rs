@@ -19,6 +19,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::{
     busy_poll::Polled,
+    counted::Counted,
     sockets::{Net, Reading, Stream, Writing, halves, plain},
     writes_to_stream,
 };
@@ -110,8 +111,8 @@ impl Dial {
                 if let Some(target) = target {
                     return net.connect_to(&addr, target).await.map(TokioIo::new);
                 }
-                let moves = net.book().moves(&addr);
-                let stream = net.connect(&addr).await?;
+                let (moves, traffic) = (net.book().moves(&addr), net.book().traffic(&addr));
+                let stream = Box::new(Counted { stream: net.connect(&addr).await?, traffic });
                 Ok(TokioIo::new(Box::new(UntilMoved::new(stream, addr, moves)) as Box<dyn Stream>))
             }) as Connecting
         })

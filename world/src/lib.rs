@@ -10,6 +10,7 @@ mod clock;
 #[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
+mod counted;
 pub mod dial;
 pub mod disk;
 mod fatal;

@@ -1,4 +1,4 @@
-// The nodes, and the members of the metadata store.
+// The nodes, the links that fail between them, and the members of the metadata store.
 
 import { drainButton } from "../acts.js";
 import { status } from "../api.js";
@@ -13,10 +13,11 @@ export const nodes = () => [
     const cluster = await status();
     return [
       cluster.warnings.map(note),
+      failingLinks(cluster),
       card(
         "Nodes",
         table(
-          cluster.nodes.toSorted((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
+          cluster.nodes.toSorted((a, b) => byName(a.name, b.name)),
           NODES,
         ),
       ),
@@ -27,6 +28,9 @@ export const nodes = () => [
   }),
 ];
 
+/** @param {string} a @param {string} b */
+const byName = (a, b) => a.localeCompare(b, "en", { numeric: true });
+
 /** @type {Listing<Admin.NodeState>} */
 const NODES = {
   key: (node) => node.id,
@@ -35,6 +39,7 @@ const NODES = {
     ["Node", (node) => link(node.name, "grains", { node: node.name })],
     ["State", state, "wide"],
     ["Action", drainButton],
+    ["Zone", (node) => node.labels.zone],
     ["Up for", (node) => node.answers && duration(node.uptimeMs), "number"],
     ["Grains", (node) => node.answers && count(node.activations), "number"],
     ["Turns", (node) => node.answers && count(node.turns), "number"],
@@ -60,9 +65,30 @@ const GROUPS = {
 
 /** @param {Admin.NodeState} node */
 function state(node) {
+  if (node.isSetAside) return [badge("set aside", "warn"), !node.answers && [" ", badge("no answer", "bad")]];
   if (!node.answers) return badge("no answer", "bad");
   if (node.state !== "alive") return badge(node.state, "warn");
   return node.ready ? badge("ready", "good") : [badge("not ready", "warn"), ` ${node.waitsFor}`];
+}
+
+/** One row for each node that reports any. @param {Admin.GetStatusResponse} cluster */
+function failingLinks({ failingLinks: links, nodes }) {
+  if (!links.length) return [];
+  const withZone = (/** @type {string} */ name) => {
+    const zone = nodes.find((node) => node.name === name)?.labels.zone;
+    return zone ? `${name} (zone ${zone})` : name;
+  };
+  const peers = (/** @type {string} */ from) =>
+    links.flatMap((link) => (link.from === from ? link.to : [])).sort(byName);
+  const listed = table([...new Set(links.map((link) => link.from))].sort(byName), {
+    key: (from) => from,
+    empty: "",
+    columns: [
+      ["From", withZone],
+      ["Cannot reach", (from) => peers(from).map(withZone).join(", "), "wide"],
+    ],
+  });
+  return card("Failing links", listed);
 }
 
 /** @param {Admin.NodeState[]} nodes */
@@ -94,6 +120,7 @@ function members({ members, nodes, groups }) {
       ["Member", (member) => member.id],
       ["State", (member) => (member.answers ? badge("answers", "good") : badge("no answer", "bad"))],
       ["Node", ({ addr }) => nodes.find((node) => node.peerAddr === addr)?.name],
+      ["Zone", ({ addr }) => nodes.find((node) => node.peerAddr === addr)?.labels.zone],
       ["Address", (member) => member.addr],
       ["Role", (member) => (member.voter ? "voter" : "learner")],
       ["Leads", ({ id }) => groups.flatMap((group) => (group.leader === id ? group.name : [])).join(", ")],

@@ -23,7 +23,7 @@ pub struct Pages {
     clock: Arc<dyn Clock>,
     sources: Sources,
     clients: Option<ClientSources>,
-    database: Option<Show>,
+    others: Vec<Show>,
     guard: Guard,
     /// Whether everybody gets the metrics, if no tokens are configured.
     are_metrics_open: bool,
@@ -53,7 +53,7 @@ impl Pages {
             clock,
             sources,
             clients: None,
-            database: None,
+            others: Vec::new(),
             guard,
             are_metrics_open,
             scrapes: Mutex::default(),
@@ -72,10 +72,11 @@ impl Pages {
         Self { clients: Some(clients), ..self }
     }
 
-    /// Adds the metrics of the node's database.
+    /// Adds the metrics of a part that this crate does not know, such as the node's database.
     #[doc(hidden)]
-    pub fn with_database(self, show: impl Fn(&mut Exposition) + Send + Sync + 'static) -> Self {
-        Self { database: Some(Box::new(show)), ..self }
+    pub fn with_others(mut self, show: impl Fn(&mut Exposition) + Send + Sync + 'static) -> Self {
+        self.others.push(Box::new(show));
+        self
     }
 
     /// The response to a request for `path`.
@@ -118,7 +119,7 @@ impl Pages {
         let text = scrapes.get(self.clock.monotonic(), || {
             let mut out = Exposition::default();
             self.clients.iter().for_each(|clients| clients.show(&mut out));
-            self.database.iter().for_each(|show| show(&mut out));
+            self.others.iter().for_each(|show| show(&mut out));
             self.sources.scrape_onto(out, self.signs.is_ready())
         });
         match text {

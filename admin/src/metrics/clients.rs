@@ -48,6 +48,7 @@ impl GatewaySources {
         out.labelled(Metric::ClientLogins, &["login"], figures.logins);
         out.labelled(Metric::ClientLogins, &["resume"], figures.resumes);
         out.number(Metric::ClientCalls, figures.calls);
+        out.calls("client", &figures.outcomes);
         out.number(Metric::ClientMessages, figures.messages);
         out.number(Metric::ClientGaps, figures.gaps);
         for (reason, count) in figures.refusals {

@@ -75,9 +75,13 @@ impl Sources {
         }
         if let Some(transport) = self.transport.upgrade() {
             links(&mut out, &transport);
+            self.directory
+                .upgrade()
+                .inspect(|directory| super::network::peers(&mut out, &transport, directory));
         }
         if let Some(member) = self.member.as_ref().and_then(Weak::upgrade) {
             raft(&mut out, &member);
+            super::network::member(&mut out, &member);
         }
         self.front.show(&mut out);
         process(&mut out);
@@ -87,6 +91,9 @@ impl Sources {
 
 fn program(out: &mut Exposition, runtime: &Runtime) {
     out.labelled(Metric::BuildInfo, &[runtime.build_name()], 1);
+    if let Some(zone) = runtime.labels().get(millet_core::zone::LABEL).filter(|zone| !zone.is_empty()) {
+        out.labelled(Metric::NodeZone, &[zone], 1);
+    }
     for file in runtime.resource::<FileStatuses>().iter().flat_map(|files| files.all()) {
         out.labelled(Metric::DataFileInfo, &[&file.path, &file.sha256], 1);
         out.labelled(Metric::DataFileRefused, &[&file.path], file.problem.is_some().into());
@@ -122,6 +129,7 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
     for figures in runtime.figures() {
         grain_type(out, &figures);
     }
+    out.calls("caller", &runtime.call_outcomes());
     let stats = runtime.stats();
     out.number(Metric::Saves, stats.saves);
     out.number(Metric::SavesFailed, stats.saves_failed);

@@ -1,12 +1,14 @@
 //! The list of all exported metrics, with name, unit and help text. docs/operate/metrics.md is generated from it.
 //!
 //! - `collect`: reads the parts of a node. `clients`: those of the client edge. `commits`: sends and transactions.
+//!   `network`: peers and followers.
 //! - `text`: writes the samples in Prometheus's text format.
 //! - `page`: the list as a page.
 
 mod clients;
 mod collect;
 mod commits;
+mod network;
 mod page;
 mod text;
 
@@ -89,12 +91,18 @@ metrics! {
         "1 while the file on disk is refused. The node keeps the old content, and could not start again.";
     NodeReady = Gauge "millet_node_ready" []
         "1 while the node says on /readyz that it takes calls.";
+    NodeSetAside = Gauge "millet_node_set_aside" []
+        "1 while the node hosts nothing, because links fail or have failed lately.";
+    NodeZone = Gauge "millet_node_zone_info" ["zone"]
+        "Always 1: the node's zone, if it has one.";
 
     CertificateValidity = Gauge "millet_certificate_validity_seconds" ["port"]
         "How long the certificate that a port shows is still valid, or the authority that signed it if that ends first; 0 once it has expired, absent without TLS.";
     CertificateEnding = Gauge "millet_certificate_ending" ["port"]
         "1 once that certificate should have been renewed: 14 days are left, or a quarter of a shorter life.";
 
+    Calls = Counter "millet_calls_total" ["at", "owner", "outcome"]
+        "Calls that have ended, at their `caller` or at the port `api` or `client`. The owner of the grain is `program` or `millet`. Outcomes are `ok`, `refused` (the method's own error), `overloaded`, `unavailable`, `deadline`, `unknown` and `failed`. Callers leave out what a grain on their node answers.";
     GrainCalls = Counter "millet_grain_calls_total" ["type", "method"]
         "Calls and tells whose turn has started.";
     GrainLatency = Histogram "millet_grain_latency_seconds" ["type", "method"]
@@ -236,6 +244,10 @@ metrics! {
         "The last entry that this member has applied.";
     RaftLag = Gauge "millet_raft_apply_lag_entries" ["group"]
         "Entries in this member's log that it has not applied.";
+    RaftFollowerLag = Gauge "millet_raft_follower_lag_entries" ["group", "member"]
+        "At the leader: entries that a follower lacks.";
+    RaftHandovers = Counter "millet_raft_handovers_total" ["reason"]
+        "How often this member has given up its leadership by itself: `undialled`, `expiring`, `connected` or `preferred`.";
     RaftLogBytes = Gauge "millet_raft_log_bytes" ["group"]
         "Bytes of the entries in this member's log.";
     RaftSnapshotBytes = Gauge "millet_raft_snapshot_bytes" ["group"]
@@ -244,6 +256,8 @@ metrics! {
         "Snapshots, and checkpoints in their place, that this member has written or received.";
     RaftSync = Histogram "millet_raft_log_sync_seconds" []
         "From the write of a batch to the log until it is durable (write and fdatasync).";
+    StoreLatency = Histogram "millet_store_request_seconds" ["store"]
+        "This node's requests to `meta`, `state` or the `database`, with those that time out.";
     StoreBytes = Gauge "millet_store_bytes" []
         "Values, table rows and messages in this member's built-in store, with their keys and after compression.";
     StoreQuota = Gauge "millet_store_quota_bytes" []
@@ -252,6 +266,19 @@ metrics! {
         "Writes that the built-in store's quota has refused while this member led.";
     LeaseRows = Gauge "millet_lease_rows" []
         "Leases in the metadata store, as this member has applied it.";
+
+    PeerReachable = Gauge "millet_peer_reachable" ["peer"]
+        "0 while a peer has answered no probe for a TTL. A node probes the members, and up to 32 others.";
+    PeerRoundTrip = Gauge "millet_peer_round_trip_seconds" ["peer"]
+        "The shortest of the last four probes.";
+    PeerFailedDials = Counter "millet_peer_failed_dials_total" ["peer"]
+        "Probes, each a fresh connection, that got no answer.";
+    PeerRedials = Counter "millet_peer_redials_total" ["peer"]
+        "Connections that went silent and were replaced.";
+    PeerBytesSent = Counter "millet_peer_sent_bytes_total" ["peer"]
+        "Bytes written on the connections that this node has dialled, with those of Raft and saves.";
+    PeerBytesTaken = Counter "millet_peer_received_bytes_total" ["peer"]
+        "Bytes read on the connections that this node has dialled.";
 
     LinksOpened = Counter "millet_transport_links_opened_total" []
         "Links to other nodes that this node has dialled.";

@@ -34,7 +34,20 @@ impl Exposition {
 
     /// Records a value in seconds.
     pub fn seconds(&mut self, metric: Metric, value: f64) {
-        self.line(metric, "", &[], None, &value.to_string());
+        self.labelled_seconds(metric, &[], value);
+    }
+
+    /// Records a value in seconds, with the values of its labels.
+    pub(super) fn labelled_seconds(&mut self, metric: Metric, values: &[&str], value: f64) {
+        self.line(metric, "", values, None, &value.to_string());
+    }
+
+    /// Records the calls that have ended `at` a place, each row with its owner and its outcome.
+    #[doc(hidden)]
+    pub fn calls(&mut self, at: &str, counts: &[(&str, &str, u64)]) {
+        counts
+            .iter()
+            .for_each(|(owner, outcome, count)| self.labelled(Metric::Calls, &[at, owner, outcome], *count));
     }
 
     /// Records the buckets of a histogram.

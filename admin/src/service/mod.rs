@@ -11,7 +11,7 @@
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `reshard`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
 //! - `manifest`: the manifests of all nodes.
-//! - `unowned`: shards without an owner, for the status.
+//! - `unowned`: shards without an owner, for the status. `links`: who cannot reach whom.
 //! - `ask_members`: asking the metadata members.
 //! - `inspect`, `inspect_data`: answer the requests of other nodes.
 
@@ -32,6 +32,7 @@ mod inspect;
 mod inspect_data;
 mod job;
 mod labels;
+mod links;
 mod manifest;
 mod members;
 mod moves;

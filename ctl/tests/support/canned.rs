@@ -77,6 +77,7 @@ pub fn status() -> GetStatusResponse {
         lag: vec![0, if id == 3 { 24 } else { 0 }],
     };
     GetStatusResponse {
+        failing_links: Vec::new(),
         cluster: "realm-1f3a".into(),
         version: VERSION.into(),
         health: Health::Degraded.into(),

@@ -58,6 +58,11 @@ impl ClockBound {
         true
     }
 
+    /// When the oldest ping without an answer was sent.
+    pub fn waiting_since(&self) -> Option<BootTime> {
+        self.waiting.first().map(|(_, sent)| *sent)
+    }
+
     /// When the newest answered ping was sent.
     pub fn heard(&self) -> Option<BootTime> {
         self.sample.map(|bound| bound.sent)

@@ -170,6 +170,7 @@ impl Transport {
                 lease,
                 self.world.clock.clone(),
                 self.counters.clone(),
+                None,
             ),
             ended: peer.ended.child_token(),
             done: CancellationToken::new(),

@@ -1,6 +1,8 @@
 //! The dialler's side of the lanes to one peer session: connects, sends calls and receives their answers. Fails all
 //! pending calls when the link or a session ends (R26).
 
+mod control;
+
 use std::{
     sync::{
         Arc, OnceLock, Weak,
@@ -93,7 +95,8 @@ impl Link {
                 link: 0,
             })
         };
-        let lane = |n| Lane::new(hello(n), lease.clone(), clock.clone(), transport.counters.clone());
+        let (counters, traffic) = (&transport.counters, |n| (n > 0).then(|| transport.traffic(&to.addr)));
+        let lane = |n| Lane::new(hello(n), lease.clone(), clock.clone(), counters.clone(), traffic(n));
         let lanes = (0..=config.lanes).map(lane).collect();
         let link = Arc::new(Self {
             to,
@@ -184,6 +187,8 @@ impl Link {
         }
         if let Some(t) = self.transport.upgrade() {
             t.counters.links_closed.fetch_add(1, Ordering::Relaxed);
+            t.prober.suspect(&self.to.addr);
+            tracing::debug!(node = %self.to.node, addr = self.to.addr, why, "a link has ended");
         }
     }
 
@@ -204,10 +209,13 @@ impl Link {
             let control = dial.connect(&self.to.addr).await.map_err(|e| e.to_string())?;
             self.open(control, dial).await
         };
-        match tokio::time::timeout(HANDSHAKE, open).await {
+        // Calls wait for the handshake, which hardly has a chance while the probes fail.
+        let failing = self.transport.upgrade().filter(|t| t.prober.is_failing(&self.to.addr));
+        let limit = failing.and_then(|t| t.prober.period()).map_or(HANDSHAKE, |round| round.min(HANDSHAKE));
+        match tokio::time::timeout(limit, open).await {
             Ok(Ok((stream, bound))) => self.control(stream, bound).await,
             Ok(Err(why)) => why,
-            Err(_) => format!("no handshake within {HANDSHAKE:?}"),
+            Err(_) => format!("no handshake within {limit:?}"),
         }
     }
 
@@ -331,43 +339,6 @@ impl Link {
         Ok(Opened { stream, first, hello })
     }
 
-    /// Pings, and watches for silence, until the control lane ends.
-    async fn control(&self, mut stream: Frames, mut bound: ClockBound) -> String {
-        let mut pings = tokio::time::interval(PING);
-        loop {
-            tokio::select! {
-                frame = self.next_frame(0, &mut stream) => match frame {
-                    Ok(frame) => self.heard_control(frame, &mut bound),
-                    Err(why) => {
-                        // The peer closes the call lanes too. Their tasks read the remaining answers and then end the
-                        // link. Wait for them, because local turns may delay them.
-                        drop(tokio::time::timeout(SILENCE, self.ended.cancelled()).await);
-                        return why;
-                    }
-                },
-                _ = pings.tick() => {
-                    self.ping(&mut bound);
-                    if bound.heard().is_some_and(|at| self.clock.boottime().since(at) > SILENCE) {
-                        return format!("no answer to pings for {SILENCE:?}");
-                    }
-                }
-            }
-        }
-    }
-
-    fn ping(&self, bound: &mut ClockBound) {
-        if let Some(nonce) = bound.ping(self.clock.boottime()) {
-            self.lanes[0].with(|state| state.ping(nonce));
-        }
-    }
-
-    fn heard_control(&self, frame: Frame, bound: &mut ClockBound) {
-        for pong in &frame.head.pongs {
-            bound.pong(pong.nonce, pong.now_ms);
-        }
-        self.lanes[0].with(|state| frame.head.pings.iter().for_each(|p| state.pong(p.nonce)));
-    }
-
     /// Reads one call lane's answers until it ends.
     async fn answers(guard: CloseOnDrop, lane: usize, mut stream: Frames) {
         let link = &guard.0;
@@ -388,9 +359,10 @@ impl Link {
                     Err(why) => break why,
                 },
                 _ = pings.tick() => {
-                    if link.clock.boottime().since(heard) > link.patience {
+                    let Some(left) = link.patience.checked_sub(link.clock.boottime().since(heard)) else {
                         break format!("no answer to pings on lane {lane} for {:?}", link.patience);
-                    }
+                    };
+                    pings.reset_after(pings.period().min(left + TICK));
                     link.lanes[lane].with(|state| state.ping(0));
                 }
             }

@@ -26,6 +26,7 @@
 //! - `port`: tells lanes from gRPC connections. `handshake`: accepts or refuses a lane.
 //! - `link`: the lanes that carry our calls to one peer session. `links`: the table of links.
 //! - `inbound`: the lanes that carry a peer's calls to our runtime.
+//! - `probes`: which links fail; pure. `probing`: sends and answers the probes.
 //! - `worker_wakeup`: keeps a long turn from blocking the sockets.
 
 mod bound;
@@ -37,6 +38,8 @@ mod lane;
 mod link;
 mod links;
 mod port;
+mod probes;
+mod probing;
 mod queue;
 mod traffic;
 mod under_way;
@@ -59,10 +62,14 @@ use link::Link;
 use links::Links;
 use millet_core::{BootTime, BoxFuture, Envelope, ErrorKind, NodeId, PlatformError, SessionId, SessionLease};
 use millet_directory::{PeerId, Peers, Residents, Sent};
-use millet_proto::frame::peer_server::PeerServer;
+use millet_proto::{addresses::PeerTraffic, frame::peer_server::PeerServer};
 use millet_world::World;
 use parking_lot::Mutex;
 pub use port::Others;
+#[doc(hidden)]
+pub use probes::LinkFigures;
+#[doc(hidden)]
+pub use probing::{ProbeSettings, Prober};
 pub use traffic::{Counters, Traffic};
 use worker_wakeup::WorkerWakeup;
 
@@ -143,6 +150,7 @@ pub struct Transport {
     leaving: AtomicBool,
     wakeup: Arc<WorkerWakeup>,
     counters: Arc<Counters>,
+    prober: Arc<Prober>,
 }
 
 impl Transport {
@@ -152,6 +160,7 @@ impl Transport {
             me: me.clone(),
             config,
             wakeup: WorkerWakeup::new(world.spawner.clone(), world.io.clone()),
+            prober: Prober::new(world.clone()),
             world,
             attachment: OnceLock::new(),
             links: Links::default(),
@@ -192,6 +201,18 @@ impl Transport {
     /// The counters for metrics and tests.
     pub fn counters(&self) -> &Counters {
         &self.counters
+    }
+
+    /// Probes this node's links, and answers the probes of others.
+    #[doc(hidden)]
+    pub fn prober(&self) -> &Arc<Prober> {
+        &self.prober
+    }
+
+    /// What the connections that this node has dialled to a peer have carried.
+    #[doc(hidden)]
+    pub fn traffic(&self, addr: &str) -> Arc<PeerTraffic> {
+        self.world.net.book().traffic(addr)
     }
 
     /// Drains inbound lanes before a session ends gracefully: asks peers to stop calling, and waits until each has all
@@ -284,6 +305,10 @@ impl Peers for Transport {
             Ok(link) => link.call(envelope),
             Err(kind) => Sent::refused(PlatformError::new(kind)),
         }
+    }
+
+    fn is_failing(&self, addr: &str) -> bool {
+        self.prober.is_failing(addr)
     }
 
     fn session_ended(&self, session: SessionId) {

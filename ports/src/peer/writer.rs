@@ -13,7 +13,7 @@ use millet_core::{
     clock::Clock,
     control::{Point, reached},
 };
-use millet_proto::{frame::Frame, peer::boot_ms, wire};
+use millet_proto::{addresses::PeerTraffic, frame::Frame, peer::boot_ms, wire};
 use parking_lot::Mutex;
 
 use super::{lane::LaneState, traffic::Counters};
@@ -27,6 +27,8 @@ pub(super) struct Lane<T> {
     clock: Arc<dyn Clock>,
     number: u32,
     counters: Arc<Counters>,
+    /// Of a call lane that this node has dialled. Its gRPC connections count their own bytes.
+    peer: Option<Arc<PeerTraffic>>,
 }
 
 impl<T> Lane<T> {
@@ -35,13 +37,16 @@ impl<T> Lane<T> {
         lease: Arc<SessionLease>,
         clock: Arc<dyn Clock>,
         counters: Arc<Counters>,
+        peer: Option<Arc<PeerTraffic>>,
     ) -> Arc<Self> {
         let (number, state) = (hello.lane, Mutex::new(LaneState::new(hello)));
-        Arc::new(Self { state, writer: AtomicWaker::new(), lease, clock, number, counters })
+        Arc::new(Self { state, writer: AtomicWaker::new(), lease, clock, number, counters, peer })
     }
 
     pub(super) fn count_received(&self, frame: &Frame) {
-        self.counters.received(self.number).add(frame.encoded_len());
+        let bytes = frame.encoded_len();
+        self.counters.received(self.number).add(bytes);
+        self.peer.iter().for_each(|peer| _ = peer.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed));
     }
 
     pub(super) fn look<R>(&self, f: impl FnOnce(&LaneState<T>) -> R) -> R {
@@ -110,7 +115,12 @@ impl<T> Stream for Writer<T> {
         match state.pack(boot_ms(now), self.lane.lease.valid_at(now)) {
             Some(frame) => {
                 reached(Point::FrameChecked);
-                self.lane.counters.sent(self.lane.number).add(frame.encoded_len());
+                let bytes = frame.encoded_len();
+                self.lane.counters.sent(self.lane.number).add(bytes);
+                self.lane
+                    .peer
+                    .iter()
+                    .for_each(|peer| _ = peer.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed));
                 self.lane.counters.calls_sent.fetch_add(frame.calls.len() as u64, Ordering::Relaxed);
                 Poll::Ready(Some(frame))
             }

@@ -9,7 +9,7 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -36,6 +36,19 @@ impl Process {
     }
 }
 
+/// What the connections that this process has dialled to one name have carried.
+#[derive(Debug, Default)]
+pub struct PeerTraffic {
+    /// Bytes written, before encryption.
+    pub sent_bytes: AtomicU64,
+    /// Bytes read.
+    pub received_bytes: AtomicU64,
+    /// Connections that went silent and were replaced.
+    pub redials: AtomicU64,
+    /// The peer has answered no probe for a TTL.
+    pub is_failing: AtomicBool,
+}
+
 /// The known addresses of one name.
 struct Row {
     /// At most one process of each kind, the latest report first. `None`: reachable by name only.
@@ -46,6 +59,7 @@ struct Row {
     wrong: Option<SocketAddr>,
     /// Incremented when existing connections to the name become stale.
     moved: watch::Sender<u64>,
+    traffic: Arc<PeerTraffic>,
     version: u64,
 }
 
@@ -167,6 +181,12 @@ impl AddressBook {
         self.shared.rows.lock().row(name).moved.subscribe()
     }
 
+    /// The counters of the connections to a name.
+    #[doc(hidden)]
+    pub fn traffic(&self, name: &str) -> Arc<PeerTraffic> {
+        self.shared.rows.lock().row(name).traffic.clone()
+    }
+
     /// Replaces the member list with one that a member reported.
     #[doc(hidden)]
     pub fn members_are(&self, members: impl Iterator<Item = (u64, String)>) {
@@ -241,6 +261,7 @@ impl Rows {
                 used: None,
                 wrong: None,
                 moved: watch::Sender::default(),
+                traffic: Arc::default(),
                 version: 0,
             };
             self.names.insert(name.into(), row);

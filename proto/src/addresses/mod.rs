@@ -7,7 +7,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use tonic::transport::Channel;
 
-pub use book::{AddressBook, Process};
+pub use book::{AddressBook, PeerTraffic, Process};
 
 type Connect = dyn Fn(&str, Option<SocketAddr>) -> Channel + Send + Sync;
 

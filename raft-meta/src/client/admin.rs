@@ -176,31 +176,16 @@ impl SteerClient {
     {
         let mut last = Failure::late();
         for n in 1..=ATTEMPTS {
-            let member = self.channels.leader();
-            let channel = self.channels.channel(member)?;
             let request = conditional(Request::new(message.clone()), self.if_revision);
-            match tokio::time::timeout(attempt_timeout(n), send(channel, request)).await {
-                Ok(Ok(answer)) => {
-                    self.channels.hint(member, answer.metadata());
-                    return Ok(answer.into_inner());
-                }
-                Ok(Err(status)) if is_outdated(&status) => {
+            last = match self.channels.attempt(attempt_timeout(n), |channel| send(channel, request)).await? {
+                Ok(answer) => return Ok(answer),
+                Err(Some(status)) if is_outdated(&status) => {
                     self.is_outdated.store(true, Ordering::Relaxed);
                     return Err(MetaError::Refused(status.message().to_owned()));
                 }
-                Ok(Err(status)) => {
-                    last = Failure::of(&status);
-                    if let Failure::Refused(_) = last {
-                        break;
-                    }
-                    self.channels.failed(member, Some(&status));
-                }
-                Err(_) => {
-                    last = Failure::late();
-                    self.channels.failed(member, None);
-                }
-            }
-            if !may_repeat && matches!(last, Failure::Maybe(_)) {
+                Err(status) => status.as_ref().map_or_else(Failure::late, Failure::of),
+            };
+            if matches!(last, Failure::Refused(_)) || !may_repeat && matches!(last, Failure::Maybe(_)) {
                 break;
             }
             tokio::time::sleep(backoff(n)).await;

@@ -1,15 +1,21 @@
 //! A client's connections to the members, its guess at the leader, and the classification of failed attempts.
 
-use std::{error::Error as _, sync::Arc, time::Duration};
+use std::{
+    error::Error as _,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
-use millet_core::wait::Backoff;
+use millet_core::{Histogram, sabotage, wait::Backoff};
 use parking_lot::{Mutex, MutexGuard};
-use tonic::{Code, Status, metadata::MetadataMap, transport::Channel};
+use tokio::time::Instant;
+use tonic::{Code, Response, Status, metadata::MetadataMap, transport::Channel};
 
-use super::MetaError;
+use super::{MetaError, detour::Detour};
 use crate::{
     Dial,
     headers::{LEADER_HEADER, NOT_DONE_HEADER},
+    raft::connection::{Connection, now},
     raft::is_wrong_receiver,
 };
 
@@ -101,6 +107,8 @@ pub(super) fn attempt_timeout(n: u32) -> Duration {
 pub(super) struct Channels {
     pub(super) cluster: Arc<str>,
     pub(super) dial: Dial,
+    /// How long attempts take, with those that time out.
+    pub(super) latency: Histogram,
     configured: Vec<String>,
     list: Mutex<MemberList>,
 }
@@ -121,14 +129,26 @@ struct MemberList {
 }
 
 struct MemberChannel {
-    addr: Arc<str>,
-    /// Made at its first use, on the runtime that uses it.
-    channel: Option<Channel>,
+    connection: Connection,
+    /// It has left a request unanswered, and has answered none since.
+    detour: Option<Detour>,
+}
+
+impl MemberChannel {
+    fn new(addr: Arc<str>) -> Self {
+        Self { connection: Connection::new(addr), detour: None }
+    }
 }
 
 impl Channels {
     pub(super) fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
-        Self { cluster: cluster.into(), dial, configured: members.to_vec(), list: Mutex::default() }
+        Self {
+            cluster: cluster.into(),
+            dial,
+            latency: Histogram::default(),
+            configured: members.to_vec(),
+            list: Mutex::default(),
+        }
     }
 
     /// Locks the member list, and rebuilds it if the address book has changed.
@@ -149,10 +169,10 @@ impl Channels {
     /// The connection to a member. The index wraps around.
     pub(super) fn channel(&self, member: usize) -> Result<Channel, Failure> {
         let mut list = self.list();
-        let members = list.members.len().max(1);
-        let entry = list.members.get_mut(member % members);
-        let entry = entry.ok_or_else(|| Failure::Refused("no metadata members are configured".into()))?;
-        Ok(entry.channel.get_or_insert_with(|| self.dial.channel(&entry.addr)).clone())
+        let entry = list
+            .entry(member)
+            .ok_or_else(|| Failure::Refused("no metadata members are configured".into()))?;
+        Ok(entry.connection.channel(&self.dial))
     }
 
     /// The index of the presumed leader.
@@ -165,64 +185,139 @@ impl Channels {
     pub(super) fn around(&self, from: usize) -> Vec<usize> {
         let list = self.list();
         let known = list.known.max(1);
-        (0..list.known).map(|n| (from % known + n) % known).chain(list.known..list.members.len()).collect()
+        let current = (0..list.known).map(|n| (from % known + n) % known);
+        let mut all = Vec::from_iter(current.chain(list.known..list.members.len()));
+        all.sort_by_cached_key(|member| self.is_failing(&list.members[*member]));
+        all
+    }
+
+    /// Whether this node's probes of the member fail. Such a member is tried last, since each try costs a timeout.
+    fn is_failing(&self, member: &MemberChannel) -> bool {
+        self.dial.book().traffic(&member.connection.addr).is_failing.load(Relaxed)
     }
 
     /// After a success: follows the answer's leader hint, or stays with the member that answered.
-    pub(super) fn hint(&self, from: usize, answer: &MetadataMap) {
+    fn hint(&self, from: usize, answer: &MetadataMap) {
         let mut list = self.list();
         list.failures = 0;
-        let at = list.hinted(answer);
+        let at = list.hinted(answer).filter(|at| self.is_reached(&mut list.members[*at]));
         list.leader = at.unwrap_or(from);
     }
 
+    /// Whether a member that a hint names can be expected to answer.
+    fn is_reached(&self, member: &mut MemberChannel) -> bool {
+        sabotage!(N6, return true);
+        let addr = &member.connection.addr;
+        member.detour.take_if(|detour| detour.is_over(&self.cluster, || self.dial.channel(addr)));
+        member.detour.is_none()
+    }
+
     /// After a failure: the hint if there is one, else the next member.
-    pub(super) fn failed(&self, from: usize, status: Option<&Status>) {
+    fn failed(&self, from: usize, status: Option<&Status>) {
         let mut list = self.list();
-        if status.is_some_and(is_wrong_receiver)
-            && let Some(entry) = list.members.get(from % list.members.len().max(1))
-        {
-            self.dial.book().wrong(&entry.addr);
+        let has_answered = status.is_some_and(|status| !never_connected(status));
+        if let Some(entry) = list.entry(from) {
+            if !has_answered {
+                entry.detour.get_or_insert_default();
+            } else if status.is_some_and(is_wrong_receiver) {
+                self.dial.book().wrong(&entry.connection.addr);
+            }
         }
         match status.and_then(|status| list.hinted(status.metadata())).filter(|at| *at != from) {
             Some(leader) => list.leader = leader,
-            None => list.go_on(from, status.is_some_and(|status| !never_connected(status))),
+            None => list.go_on(from, has_answered),
+        }
+        let (next, known) = (list.leader, list.known);
+        if next < known {
+            let mut current = (0..known).map(|n| (next + n) % known);
+            list.leader = current.find(|member| !self.is_failing(&list.members[*member])).unwrap_or(next);
         }
     }
 
-    /// Turns an attempt's outcome into an answer or a failure, and updates the presumed leader.
-    pub(super) fn answered<T>(
+    /// A request that was sent to a member at `sent` has its answer.
+    pub(super) fn answered(&self, member: usize, sent: Instant) {
+        if let Some(entry) = self.list().entry(member) {
+            entry.connection.answered(sent);
+            entry.detour = None;
+        }
+    }
+
+    /// A request has had no answer since `sent`. What has swallowed its connection may have swallowed the others too.
+    pub(super) fn replace_silent(&self, sent: Instant) {
+        self.list()
+            .members
+            .iter_mut()
+            .for_each(|entry| _ = entry.connection.replace_if_silent(sent, &self.dial));
+    }
+
+    /// A request to this member has had no answer since `sent`. The next one goes to another.
+    pub(super) fn pass_over(&self, member: usize, sent: Instant) {
+        self.replace_silent(sent);
+        self.failed(member, None);
+    }
+
+    /// One attempt at the presumed leader, of at most `limit`. Updates the guess. `Err(None)`: no answer came in time.
+    pub(super) async fn attempt<T, F>(
         &self,
-        member: usize,
-        outcome: Result<Result<tonic::Response<T>, Status>, tokio::time::error::Elapsed>,
-    ) -> Result<T, Failure> {
-        match outcome {
+        limit: Duration,
+        send: impl FnOnce(Channel) -> F,
+    ) -> Result<Result<T, Option<Status>>, Failure>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let member = self.leader();
+        let (request, sent) = (send(self.channel(member)?), now());
+        let outcome = tokio::time::timeout(limit, request).await;
+        self.latency.record(now() - sent);
+        Ok(match outcome {
             Ok(Ok(answer)) => {
+                self.answered(member, sent);
                 self.hint(member, answer.metadata());
                 Ok(answer.into_inner())
             }
             Ok(Err(status)) => {
                 self.failed(member, Some(&status));
-                Err(Failure::of(&status))
+                Err(Some(status))
             }
             Err(_) => {
-                self.failed(member, None);
-                Err(Failure::late())
+                self.pass_over(member, sent);
+                Err(None)
             }
-        }
+        })
+    }
+
+    /// As [`Channels::attempt`], with the failure classified.
+    pub(super) async fn ask<T, F>(
+        &self,
+        limit: Duration,
+        send: impl FnOnce(Channel) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.attempt(limit, send)
+            .await?
+            .map_err(|status| status.as_ref().map_or_else(Failure::late, Failure::of))
     }
 }
 
 impl MemberList {
+    /// The index wraps around.
+    fn entry(&mut self, member: usize) -> Option<&mut MemberChannel> {
+        let count = self.members.len().max(1);
+        self.members.get_mut(member % count)
+    }
+
     /// Rebuilds the list in this order, without duplicates. Keeps existing connections.
     fn rebuild(&mut self, known: Vec<Arc<str>>, configured: impl Iterator<Item = Arc<str>>) {
-        let leader = self.members.get(self.leader).map(|entry| entry.addr.clone());
+        let leader = self.members.get(self.leader).map(|entry| entry.connection.addr.clone());
         let mut before = std::mem::take(&mut self.members);
         let mut take = |addr: Arc<str>| {
-            if self.members.len() < MAX_MEMBERS && !self.members.iter().any(|entry| entry.addr == addr) {
-                let had = before.iter_mut().find(|entry| entry.addr == addr);
-                let channel = had.and_then(|entry| entry.channel.take());
-                self.members.push(MemberChannel { addr, channel });
+            if self.members.len() < MAX_MEMBERS
+                && !self.members.iter().any(|entry| entry.connection.addr == addr)
+            {
+                let had = before.iter().position(|entry| entry.connection.addr == addr);
+                self.members.push(had.map_or_else(|| MemberChannel::new(addr), |at| before.swap_remove(at)));
             }
             self.members.len()
         };
@@ -231,7 +326,11 @@ impl MemberList {
         // Rely on the settings until a member has reported the member list.
         self.known = known.or(all).unwrap_or(0);
         debug_assert!(self.known <= self.members.len(), "the current members are a prefix of the list");
-        self.leader = self.members.iter().position(|entry| Some(&entry.addr) == leader.as_ref()).unwrap_or(0);
+        self.leader = self
+            .members
+            .iter()
+            .position(|entry| Some(&entry.connection.addr) == leader.as_ref())
+            .unwrap_or(0);
     }
 
     /// Moves on to the next current member after a failure. The other addresses may have left for good and cost a full
@@ -257,10 +356,10 @@ impl MemberList {
     /// The index of the leader that a hint names. Adds an unknown address to the list.
     fn hinted(&mut self, answer: &MetadataMap) -> Option<usize> {
         let addr = answer.get(LEADER_HEADER).and_then(|hint| hint.to_str().ok())?;
-        let at = self.members.iter().position(|entry| *entry.addr == *addr);
+        let at = self.members.iter().position(|entry| *entry.connection.addr == *addr);
         at.or_else(|| {
             (self.members.len() < MAX_MEMBERS).then(|| {
-                self.members.push(MemberChannel { addr: addr.into(), channel: None });
+                self.members.push(MemberChannel::new(addr.into()));
                 self.members.len() - 1
             })
         })
@@ -268,111 +367,4 @@ impl MemberList {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Process;
-
-    #[test]
-    fn backoff_grows_and_is_bounded() {
-        assert_eq!(backoff(1), BACKOFF_MIN);
-        assert_eq!(backoff(2), BACKOFF_MIN * 2);
-        assert_eq!(backoff(u32::MAX), BACKOFF_MAX);
-    }
-
-    #[test]
-    fn only_a_member_that_says_so_has_surely_not_done_it() {
-        assert!(matches!(Failure::of(&Status::unavailable("x")), Failure::Maybe(_)));
-        let mut s = Status::unavailable("x");
-        s.metadata_mut().insert(NOT_DONE_HEADER, "1".parse().unwrap());
-        assert!(matches!(Failure::of(&s), Failure::NotDone(_)));
-        assert!(matches!(Failure::of(&Status::failed_precondition("x")), Failure::Refused(_)));
-    }
-
-    /// A refusal of the right member says nothing about its address.
-    #[tokio::test]
-    async fn an_address_is_wrong_only_if_somebody_else_answers_there() {
-        let dial = Dial::new(|addr| {
-            tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
-        });
-        let (channels, at) =
-            (Channels::new("c", &["a:1".into()], dial.clone()), "10.0.0.1:1".parse().unwrap());
-        dial.book().told("a:1", Process::Member(1, 1), Some(at));
-        dial.book().used("a:1", at);
-        channels.failed(0, Some(&Status::failed_precondition("the type has another ownership")));
-        assert_eq!(dial.book().places("a:1"), [at]);
-        channels.failed(0, Some(&crate::raft::wrong_receiver("this is member 2".into())));
-        assert_eq!(dial.book().places("a:1"), []);
-    }
-
-    /// The addresses that are tried while every attempt fails.
-    fn asked(channels: &Channels, times: usize, answer: Option<&Status>) -> Vec<String> {
-        let mut asked = Vec::new();
-        for _ in 0..times {
-            let member = channels.leader();
-            asked.push(channels.list().members[member].addr.to_string());
-            channels.failed(member, answer);
-        }
-        asked
-    }
-
-    #[tokio::test]
-    async fn members_that_have_left_are_asked_only_when_no_other_answers() {
-        let dial = Dial::new(|addr| {
-            tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
-        });
-        let settings = ["a:1", "b:1", "c:1", "d:1", "e:1"].map(str::to_owned);
-        let channels = Channels::new("c", &settings, dial.clone());
-        assert_eq!(
-            asked(&channels, 6, None),
-            ["a:1", "b:1", "c:1", "d:1", "e:1", "a:1"],
-            "the settings are all there is"
-        );
-        dial.book().members_are([(1, "a:1".to_owned()), (2, "b:1".into()), (3, "c:1".into())].into_iter());
-        channels.hint(2, &MetadataMap::new());
-        assert_eq!(asked(&channels, 8, None), ["c:1", "a:1", "b:1", "d:1", "a:1", "b:1", "c:1", "e:1"]);
-        // While leadership changes hands, all say for a moment that they do not lead.
-        let no = Status::unavailable("no leader is known");
-        assert_eq!(asked(&channels, 24, Some(&no)), ["a:1", "b:1", "c:1"].repeat(8));
-        assert_eq!(asked(&channels, 2, Some(&no)), ["d:1", "a:1"]);
-        assert_eq!(channels.around(7), [1, 2, 0, 3, 4]);
-    }
-
-    #[tokio::test]
-    async fn a_late_failure_does_not_lead_away_from_the_leader_that_was_found() {
-        let dial = Dial::new(|addr| {
-            tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
-        });
-        let channels = Channels::new("c", &["a:1".into(), "b:1".into(), "c:1".into()], dial);
-        channels.failed(0, None);
-        channels.hint(1, &MetadataMap::new());
-        channels.failed(0, None);
-        assert_eq!(channels.leader(), 1);
-    }
-
-    #[tokio::test]
-    async fn members_that_have_moved_or_come_are_asked_where_they_are_now() {
-        let dial = Dial::new(|addr| {
-            tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
-        });
-        let channels = Channels::new("c", &["a:1".into(), "b:1".into()], dial.clone());
-        let addrs = |channels: &Channels| {
-            channels.list().members.iter().map(|s| s.addr.to_string()).collect::<Vec<_>>()
-        };
-        let leads = |addr: &str| {
-            let mut hint = MetadataMap::new();
-            hint.insert(LEADER_HEADER, addr.parse().unwrap());
-            hint
-        };
-        channels.hint(0, &leads("b:1"));
-        assert_eq!((addrs(&channels), channels.leader()), (vec!["a:1".into(), "b:1".into()], 1));
-        dial.book().members_are([(2, "b:1".to_owned()), (1, "a:1".into()), (3, "c:1".into())].into_iter());
-        assert_eq!(
-            (addrs(&channels), channels.leader()),
-            (vec!["b:1".into(), "a:1".into(), "c:1".into()], 0)
-        );
-        dial.book().told("d:1", Process::Member(1, 2), None);
-        assert_eq!(addrs(&channels), ["b:1", "d:1", "c:1", "a:1"], "the settings' own come last");
-        channels.hint(0, &leads("e:1"));
-        assert_eq!(channels.leader(), 4, "nobody has named it yet");
-    }
-}
+mod tests;

@@ -21,7 +21,7 @@ use super::{
     batch::{Batcher, Request},
     channels::{ATTEMPT, Channels, Failure},
 };
-use crate::{AddressBook, headers::BEHIND_HEADER, status::ClusterStatus};
+use crate::{AddressBook, headers::BEHIND_HEADER, raft::connection::now, status::ClusterStatus};
 
 /// A watch that is silent for this long has lost its member. Members send progress every second.
 const WATCH_SILENCE: Duration = Duration::from_secs(3);
@@ -54,6 +54,12 @@ impl MetaClient {
         let lookups =
             Arc::new(Batcher::start(Lookups(Arc::clone(&channels)), "meta-lookup", &options.spawner));
         Self { channels, ops, lookups, watches: Arc::default() }
+    }
+
+    /// How long this client's requests have taken.
+    #[doc(hidden)]
+    pub fn latency(&self) -> millet_core::Distribution {
+        self.channels.latency.read()
     }
 
     async fn done(&self, op: Op) -> Result<(), MetaError> {
@@ -183,7 +189,7 @@ impl MetaClient {
         for member in self.channels.around(self.channels.leader().wrapping_add(1).wrapping_add(begun)) {
             let mut client = Wire::new(self.channels.channel(member)?).max_decoding_message_size(WATCH_BYTES);
             let request = wire::WatchRequest { cluster: self.channels.cluster.to_string(), from: from.0 };
-            let limit = if behind.is_some() { FOR_BETTER } else { ATTEMPT };
+            let (limit, sent) = (if behind.is_some() { FOR_BETTER } else { ATTEMPT }, now());
             match tokio::time::timeout(limit, client.watch(request)).await {
                 // Prefer another member: shards handed to this node would wait until this one has caught up.
                 Ok(Ok(answer)) if answer.metadata().contains_key(BEHIND_HEADER) => {
@@ -191,7 +197,10 @@ impl MetaClient {
                 }
                 Ok(Ok(answer)) => return Ok(begin(answer)),
                 Ok(Err(status)) => why = Failure::of(&status),
-                Err(_) => why = Failure::late(),
+                Err(_) => {
+                    why = Failure::late();
+                    self.channels.replace_silent(sent);
+                }
             }
         }
         behind.map(begin).ok_or_else(|| why.into())
@@ -275,12 +284,10 @@ impl Request for Ops {
 
     fn attempt(&self, ops: Vec<Op>, limit: Duration) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
         Box::pin(async move {
-            let member = self.0.leader();
-            let mut client = Wire::new(self.0.channel(member)?);
             let ops = ops.into_iter().map(Into::into).collect();
             let request =
                 wire::MetaBatchRequest { cluster: self.0.cluster.to_string(), ops, forwarded: false };
-            let answer = self.0.answered(member, tokio::time::timeout(limit, client.batch(request)).await)?;
+            let answer = self.0.ask(limit, async |to| Wire::new(to).batch(request).await).await?;
             Ok(answer
                 .results
                 .into_iter()
@@ -311,13 +318,10 @@ impl Request for Lookups {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
         Box::pin(async move {
-            let member = self.0.leader();
-            let mut client = Wire::new(self.0.channel(member)?);
             let grains = grains.into_iter().map(Into::into).collect();
             let request =
                 wire::LookupRequest { cluster: self.0.cluster.to_string(), grains, forwarded: false };
-            let answer =
-                self.0.answered(member, tokio::time::timeout(limit, client.lookup(request)).await)?;
+            let answer = self.0.ask(limit, async |to| Wire::new(to).lookup(request).await).await?;
             let held = |r: wire::LookupResult| {
                 r.held.map(Holder::try_from).transpose().map_err(|e| Failure::unreadable(e).into())
             };

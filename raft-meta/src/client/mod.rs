@@ -9,6 +9,7 @@
 //! - A write that any attempt may have applied is never reported as certainly not done.
 //! - A watch never goes back in revision, also across reconnects (R8).
 //! - Keepalives have connections of their own, so no batch delays them (R5).
+//! - A member that does not answer is avoided while another forwards, and its connection is replaced (`detour`, N6).
 //!
 //! A save during a change of leader:
 //!
@@ -25,6 +26,7 @@ mod admin;
 mod batch;
 mod channels;
 mod condition;
+mod detour;
 mod keeper;
 mod leases;
 mod state;
@@ -37,6 +39,8 @@ pub use admin::{Moving, SteerClient};
 pub(crate) use channels::never_connected;
 pub use condition::{condition_of, conditional, outdated};
 pub use keeper::KeeperClient;
+#[doc(hidden)]
+pub use keeper::LinkExchange;
 pub use leases::{MetaClient, Watch};
 pub use millet_core::lease::{Acquired, MetaError};
 pub use state::StateClient;

@@ -32,6 +32,7 @@ pub struct StateClient {
     wide_commits: Arc<Batcher<Ops>>,
     queries: Arc<Batcher<Queries>>,
     seals: Arc<Batcher<Seals>>,
+    channels: Arc<Channels>,
 }
 
 impl StateClient {
@@ -49,8 +50,15 @@ impl StateClient {
                 "state-query",
                 &options.spawner,
             )),
-            seals: Arc::new(Batcher::start(Seals(channels), "state-seal", &options.spawner)),
+            seals: Arc::new(Batcher::start(Seals(Arc::clone(&channels)), "state-seal", &options.spawner)),
+            channels,
         }
+    }
+
+    /// How long this client's requests have taken.
+    #[doc(hidden)]
+    pub fn latency(&self) -> millet_core::Distribution {
+        self.channels.latency.read()
     }
 
     async fn stored(&self, by: &Batcher<Ops>, op: Op) -> Result<Stored, StoreError> {

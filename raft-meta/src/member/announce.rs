@@ -160,8 +160,9 @@ impl Running {
     }
 
     async fn greet(&self, addr: &str, here: wire::Presence) -> (String, Result<wire::Greeting, Status>) {
-        let (mut client, began) = (BootstrapClient::new(self.forward.channel(addr)), self.clock.monotonic());
-        let answer = match tokio::time::timeout(ANSWER_TIMEOUT, client.greet(here)).await {
+        let began = self.clock.monotonic();
+        let greet = self.forward.ask(addr, async |channel| BootstrapClient::new(channel).greet(here).await);
+        let answer = match tokio::time::timeout(ANSWER_TIMEOUT, greet).await {
             Ok(answer) => answer.map(Response::into_inner),
             Err(_) => {
                 Err(Status::deadline_exceeded(format!("no answer within {} s", ANSWER_TIMEOUT.as_secs())))

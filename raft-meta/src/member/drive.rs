@@ -12,7 +12,7 @@ use millet_core::{
     model::{Keepalive, KeepaliveAnswer},
     world::Threads,
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::MissedTickBehavior,
@@ -21,9 +21,11 @@ use tokio::{
 pub(crate) use admin::{AdminCommand, AdminError};
 use admin::{Gate, PendingAdmin};
 
-use super::progress::Progress;
+use super::{leading::Leading, progress::Progress};
 use crate::{
-    leader::{LeaderClock, Offered, Planner, Proposal, Renewals, Turn},
+    leader::{
+        LeaderClock, LinkTable, MassExpiry, Offered, Planner, Proposal, Reason, Renewals, SessionFacts, Turn,
+    },
     machine::{Command, Init, Machine, Reply},
     raft::{Group, ProposeError},
     state::StateCommand,
@@ -33,6 +35,8 @@ use crate::{
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The planner runs after this many Ticks even if nothing has changed.
 const PLAN: u32 = 10;
+/// Ticks between two looks at the sessions and their links.
+const LINKS: u32 = 2;
 /// Ticks between two sweeps, while there are dead lease rows.
 const SWEEP: u32 = 10;
 /// Rows one sweep looks at: below a millisecond of apply.
@@ -57,6 +61,8 @@ pub(super) struct Driver {
     pub(super) init: Init,
     pub(super) keepalives: mpsc::Receiver<KeepaliveIn>,
     pub(super) admin_commands: mpsc::Receiver<AdminCommand>,
+    pub(super) leading: Arc<Leading>,
+    pub(super) links: Arc<Mutex<LinkTable>>,
     pub(super) progress: watch::Receiver<Progress>,
     pub(super) fail: watch::Sender<Option<String>>,
 }
@@ -84,6 +90,7 @@ struct Term {
     clock: LeaderClock,
     renewals: Renewals<Answer>,
     planner: Planner,
+    mass_expiry: MassExpiry,
     /// Watch events at the last plan.
     planned: u64,
     /// The Tick at which to plan again even without new events.
@@ -150,6 +157,7 @@ impl Driver {
     async fn lead(&mut self, number: u64) -> bool {
         let mut leadership = self.meta.leadership();
         let mut term = Term::new(number, self.tick);
+        *self.links.lock() = LinkTable::default();
         // This term's first entry is applied. Read the applied cluster time first, then the clock (R21).
         let applied_ms = self.machine.read().time_ms();
         term.clock.start(applied_ms, self.clock.boottime());
@@ -206,6 +214,9 @@ impl Driver {
         if dead_rows > 0 && term.ticks.is_multiple_of(SWEEP) && !std::mem::replace(&mut term.sweeping, true) {
             in_flight.push(self.propose(term.number, Command::Sweep { rows: SWEEP_ROWS }, Outcome::Swept));
         }
+        if term.ticks.is_multiple_of(LINKS) {
+            self.mend_links(term);
+        }
         // Called even while a Tick is in flight: a slow commit must not count as a stall of this thread.
         let turn = term.clock.turn(self.clock.boottime());
         if turn != Turn::Propose || term.ticking || (!sessions && term.renewals.is_empty()) {
@@ -223,6 +234,27 @@ impl Driver {
                 in_flight.push(self.propose(term.number, command, move |applied| {
                     Outcome::Ticked(Box::new(proposal), applied)
                 }));
+            }
+        }
+    }
+
+    /// Acts on links that stay broken (G14).
+    fn mend_links(&self, term: &mut Term) {
+        let machine = self.machine.read();
+        if term.mass_expiry.check(&machine) {
+            self.leading.hand_over([&self.meta, &self.state], None, Reason::Expiring);
+        }
+        let mut links = self.links.lock();
+        if links.is_calm(|session| machine.session(session).is_some()) {
+            return;
+        }
+        let sessions = SessionFacts::all(&machine);
+        drop(machine);
+        let overdue = links.decide(self.clock.boottime(), &sessions);
+        drop(links);
+        for session in overdue {
+            if !term.renewals.is_evicted(session) && term.renewals.evict(&self.machine.read(), session) {
+                tracing::warn!(%session, "it is set aside but keeps its grains, so it is renewed no more");
             }
         }
     }
@@ -303,6 +335,7 @@ impl Term {
             clock: LeaderClock::new(tick),
             renewals: Renewals::new(),
             planner: Planner::new(),
+            mass_expiry: MassExpiry::default(),
             planned: u64::MAX,
             plan_at: 0,
             ticks: 0,

@@ -21,7 +21,8 @@
 //! raft       exchanges messages with them again, and the leaders bring it up to date
 //! ```
 //!
-//! `drive` runs the leader's work. `change_request`, `membership_change` and `steps` change the members.
+//! `drive` runs the leader's work, and `leading` gives it up when links fail.
+//! `change_request`, `membership_change` and `steps` change the members.
 
 mod admission;
 mod announce;
@@ -33,6 +34,7 @@ mod goal;
 mod groups;
 mod init;
 mod latency;
+mod leading;
 mod membership_change;
 mod plan;
 mod presence_state;
@@ -60,6 +62,7 @@ use millet_core::{
 
 pub(crate) use change_request::{ChangeRequest, LAST_RESORT};
 pub(crate) use drive::{AdminCommand, AdminError, KeepaliveIn};
+pub(crate) use forward::Forward;
 pub(crate) use groups::{GROUPS, META, STATE, group_name};
 pub(crate) use progress::Progress;
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::{
     forward::Forward,
     groups::{META, STATE, group_name},
     latency::Latencies,
+    leading::Leading,
     presence_state::PresenceState,
     progress::{Progress, meta_group},
     storage::{Storage, open_log, release},
@@ -20,6 +21,7 @@ use crate::{
     Dial, Process, engine,
     history::Record,
     identity::{Identity, Membership, Start, Starts},
+    leader::LinkTable,
     log::GroupId,
     machine::{Init, Machine},
     raft::{AdmittedStarts, Contact, Core, Executor, Group, GroupOptions, Inbound, Leadership, Roster},
@@ -51,6 +53,9 @@ pub(crate) struct Running {
     pub(crate) admitted: Arc<AdmittedStarts>,
     pub(crate) presence_state: PresenceState,
     pub(super) latencies: Latencies,
+    pub(super) leading: Arc<Leading>,
+    /// What the nodes report while this member leads `meta`.
+    pub(crate) links: Arc<Mutex<LinkTable>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) meta: Group,
     pub(crate) state: Group,
@@ -149,6 +154,8 @@ impl Running {
             admitted,
             presence_state: PresenceState::new(starts, first, founders),
             latencies: Latencies::new(options.timing.heartbeat),
+            leading: Arc::default(),
+            links: Arc::default(),
             clock: Arc::clone(&options.clock),
             leadership: meta.leadership(),
             inbounds: BTreeMap::from([(META.0, meta.inbound()), (STATE.0, state.inbound())]),
@@ -168,7 +175,7 @@ impl Running {
             readers: storage.readers,
             reads: Semaphore::new(READS),
             engine: storage.engine,
-            forward: Forward::new(options.dial.clone()),
+            forward: Forward::new(options.dial.clone(), options.timing),
             backups: Arc::new(Semaphore::new(1)),
             fetches: Arc::new(Semaphore::new(FETCHES)),
             stage: watch::Sender::default(),
@@ -202,6 +209,8 @@ impl Running {
             init: Init { cluster, secret: membership.secret, generation: options.generation },
             keepalives,
             admin_commands,
+            leading: Arc::clone(&self.leading),
+            links: Arc::clone(&self.links),
             progress: self.progress.clone(),
             fail: self.fail.clone(),
         };
@@ -311,8 +320,8 @@ impl Running {
 
     /// Hands over the groups that this member leads.
     pub(super) async fn step_down(&self) {
-        self.meta.transfer().await;
-        self.state.transfer().await;
+        self.meta.transfer(None).await;
+        self.state.transfer(None).await;
     }
 
     /// Stops the member. Returns any failure from before or during the stop, in which the log writes its last batch.

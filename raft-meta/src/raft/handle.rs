@@ -1,6 +1,11 @@
 //! The handle of one Raft group: propose, read, watch the leadership, stop.
 
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -158,6 +163,8 @@ pub(crate) struct Group {
     opened: LogEnd,
     pub(super) book: AddressBook,
     pub(super) compaction: Arc<Compaction>,
+    /// See [`Group::abstain`].
+    pub(super) abstains: Arc<AtomicBool>,
 }
 
 fn config(options: &GroupOptions) -> io::Result<Config> {
@@ -241,14 +248,15 @@ impl Group {
         let raft = started
             .map_err(|e| io::Error::other(format!("group {} does not start: {e}", options.group.0)))?;
         let leadership = watch_leadership(&core, &raft, member, Arc::clone(&compaction), book.clone());
+        let abstains = Arc::<AtomicBool>::default();
         // `Group::failed` reports why the group has stopped.
-        core.spawn(beat(raft.clone(), options.timing, core.grid).map(drop));
+        core.spawn(beat(raft.clone(), options.timing, core.grid, Arc::clone(&abstains)).map(drop));
         core.spawn(Arc::clone(&compaction).cut_regularly(raft.clone()).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
         let inbound = GroupInbound { raft: Opaque::new(raft.clone()), snapshots, contacts, stops };
         let inbound = Arc::new(inbound);
         let raft = Opaque::new(raft);
-        Ok(Self { raft, machine, member, core, leadership, inbound, opened, book, compaction })
+        Ok(Self { raft, machine, member, core, leadership, inbound, opened, book, compaction, abstains })
     }
 
     /// Enables elections, once the whole member can serve. A leader that still refuses requests would block the group.

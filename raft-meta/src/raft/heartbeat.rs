@@ -1,6 +1,12 @@
 //! Sends the leaders' heartbeats, for all groups in one wake-up of their thread. openraft has a timer for each group.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use openraft::{Raft, ServerState, async_runtime::WatchReceiver as _, errors::Fatal};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -25,14 +31,21 @@ impl Grid {
     }
 }
 
-/// Sends heartbeats while this member leads, until the group stops.
-pub(super) async fn beat(raft: Raft<Cfg, Machine>, timing: Timing, grid: Grid) -> Result<(), Fatal<Cfg>> {
+/// Sends heartbeats while this member leads and does not abstain, until the group stops.
+pub(super) async fn beat(
+    raft: Raft<Cfg, Machine>,
+    timing: Timing,
+    grid: Grid,
+    abstains: Arc<AtomicBool>,
+) -> Result<(), Fatal<Cfg>> {
     let (mut beats, mut server) = (grid.every(timing.heartbeat), raft.server_metrics());
     loop {
         while server.borrow_watched().state != ServerState::Leader {
             server.changed().await.map_err(|_| Fatal::Stopped)?;
         }
         beats.tick().await;
-        raft.trigger().heartbeat().await?;
+        if !abstains.load(Ordering::Relaxed) {
+            raft.trigger().heartbeat().await?;
+        }
     }
 }

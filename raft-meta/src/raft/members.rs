@@ -306,15 +306,33 @@ impl Group {
         }
     }
 
-    /// Hands leadership over before this member stops, if it leads and another can.
-    pub(crate) async fn transfer(&self) {
-        let view = self.view();
-        if view.leader != self.member || view.nodes.iter().all(|node| node.id == self.member) {
-            return;
-        }
-        if let Err(why) = self.hand_over_to(None, Vec::new()).await {
+    /// Hands leadership to `to`, or to the best voter, if this member leads and is not alone.
+    pub(crate) async fn transfer(&self, to: Option<u64>) {
+        if self.may_transfer()
+            && let Err(why) = self.hand_over_to(to, Vec::new()).await
+        {
             tracing::warn!(why, "leadership was not handed over");
         }
+    }
+
+    /// As [`Group::transfer`], in a task. Returns whether there is anything to hand over.
+    pub(crate) fn begin_transfer(&self, to: Option<u64>) -> bool {
+        let (group, may_transfer) = (self.clone(), self.may_transfer());
+        if may_transfer {
+            self.core.spawn(async move { group.transfer(to).await });
+        }
+        may_transfer
+    }
+
+    fn may_transfer(&self) -> bool {
+        let view = self.view();
+        view.leader == self.member && view.nodes.iter().any(|node| node.id != self.member)
+    }
+
+    /// A member that abstains stands for no election, and sends no heartbeats if it still leads. It votes as before.
+    pub(crate) fn abstain(&self, abstains: bool) {
+        self.abstains.store(abstains, std::sync::atomic::Ordering::Relaxed);
+        self.raft.runtime_config().elect(!abstains);
     }
 }
 

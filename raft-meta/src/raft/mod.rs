@@ -27,6 +27,7 @@ mod chunks;
 mod codec;
 mod commit_notices;
 mod compaction;
+pub(crate) mod connection;
 mod contact;
 mod copies;
 mod files;

@@ -37,7 +37,11 @@ use super::{
     snapshots::{SnapshotData, SnapshotReader, Snapshots, Transfer},
     types::{Cfg, Vote},
 };
-use crate::{AddressBook, Dial, log::GroupId};
+use crate::{
+    AddressBook, Dial,
+    log::GroupId,
+    raft::connection::{Connection, now},
+};
 
 /// The lowest assumed rate at which a receiver fills sled from a snapshot file, in bytes per second.
 const SLOWEST: u64 = 4 << 20;
@@ -107,7 +111,7 @@ impl RaftNetworkFactory<Cfg> for Factory {
             to: target,
             addr: node.addr.clone(),
             dial: self.dial.clone(),
-            client: None,
+            connection: Connection::new(node.addr.as_str().into()),
             refused: 0,
             snapshots: Arc::clone(&self.snapshots),
             left: Arc::clone(&self.left),
@@ -124,8 +128,8 @@ pub(crate) struct MemberConnection {
     /// The address in the group's membership, which may be outdated.
     addr: String,
     dial: Dial,
-    /// The dialled address and its client.
-    client: Option<(String, RaftClient<Channel>)>,
+    /// To the address that was dialled last.
+    connection: Connection,
     /// Append streams in a row that could not be opened.
     refused: u32,
     snapshots: Arc<Snapshots>,
@@ -187,21 +191,17 @@ fn broken(error: &std::io::Error) -> RPCError<Cfg> {
 impl MemberConnection {
     /// The client for the member's current address.
     fn client(&mut self) -> RaftClient<Channel> {
-        let now = self.dial.book().member(self.to).unwrap_or_else(|| self.addr.clone());
-        if let Some((addr, client)) = &self.client
-            && *addr == now
-        {
-            return client.clone();
+        let addr = self.dial.book().member(self.to).unwrap_or_else(|| self.addr.clone());
+        if *self.connection.addr != *addr {
+            (self.connection, *self.kept.get_mut()) = (Connection::new(addr.into()), None);
         }
-        let client = RaftClient::new(self.dial.channel(&now))
+        RaftClient::new(self.connection.channel(&self.dial))
             .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES);
-        *self.kept.get_mut() = None;
-        self.client.insert((now, client)).1.clone()
+            .max_encoding_message_size(MESSAGE_BYTES)
     }
 
     fn refusal_handler(&self) -> RefusalHandler {
-        let addr = self.client.as_ref().map_or_else(String::new, |(addr, _)| addr.clone());
+        let addr = self.connection.addr.to_string();
         let (left, own, book) = (Arc::clone(&self.left), self.origin.member, self.dial.book().clone());
         RefusalHandler { left, own, book, addr }
     }
@@ -258,7 +258,13 @@ impl MemberConnection {
             RaftMessage { places: news(&book, &told), ..message }
         });
         let setup = option.hard_ttl().max(Duration::from_millis(500));
-        let call = tokio::time::timeout(setup, self.client().append(requests)).await;
+        let (mut client, sent) = (self.client(), now());
+        let call = tokio::time::timeout(setup, client.append(requests)).await;
+        match call {
+            Ok(Ok(_)) => self.connection.answered(sent),
+            Ok(Err(_)) => {}
+            Err(_) => _ = self.connection.replace_if_silent(sent, &self.dial),
+        }
         let refusal_handler = self.refusal_handler();
         let opened = match call {
             Ok(Ok(answer)) => Ok(answer.into_inner()),

@@ -8,7 +8,7 @@ use super::{not_done, running};
 use crate::{
     client::never_connected,
     headers::LEADER_HEADER,
-    member::{Running, Shared},
+    member::{Forward, Running, Shared},
     raft::{Leadership, is_wrong_receiver},
 };
 
@@ -17,7 +17,7 @@ pub(super) enum Route {
     /// This member leads.
     Here,
     /// To the leader, at this address.
-    There(String, Channel),
+    There(String),
 }
 
 /// Serves a request that needs the leader of `meta`: with `here` if this member leads, else with `there`, which sends
@@ -37,9 +37,9 @@ where
     let running = running(shared, cluster)?;
     match route(&running, &running.leadership(), *forwarded)? {
         Route::Here => here(&running, message).await.map(Response::new),
-        Route::There(addr, channel) => {
+        Route::There(addr) => {
             *forwarded = true;
-            pass_on(&addr, message, |request| there(channel, request)).await
+            pass_on(&running.forward, &addr, |channel| there(channel, Request::new(message))).await
         }
     }
 }
@@ -48,9 +48,7 @@ where
 pub(super) fn route(running: &Running, leadership: &Leadership, forwarded: bool) -> Result<Route, Status> {
     match &leadership.leader {
         _ if leadership.own => Ok(Route::Here),
-        Some((id, addr)) if *id != running.member && !forwarded => {
-            Ok(Route::There(addr.clone(), running.forward.channel(addr)))
-        }
+        Some((id, addr)) if *id != running.member && !forwarded => Ok(Route::There(addr.clone())),
         Some((_, addr)) => Err(not_done("this member does not lead; ask the leader", Some(addr))),
         None => Err(not_done("no leader is known: an election is under way, or most members are down", None)),
     }
@@ -58,15 +56,15 @@ pub(super) fn route(running: &Running, leadership: &Leadership, forwarded: bool)
 
 /// Forwards a request, and adds the leader hint so that the client's next request goes there directly. A request that
 /// never reached the leader is marked as not done.
-pub(super) async fn pass_on<Q, A, F>(
+pub(super) async fn pass_on<A, F>(
+    forward: &Forward,
     addr: &str,
-    message: Q,
-    send: impl FnOnce(Request<Q>) -> F,
+    send: impl FnOnce(Channel) -> F,
 ) -> Result<Response<A>, Status>
 where
     F: Future<Output = Result<Response<A>, Status>>,
 {
-    let answer = send(Request::new(message)).await;
+    let answer = forward.ask(addr, send).await;
     let mut answer =
         answer.map_err(|status| match never_connected(&status) || is_wrong_receiver(&status) {
             true => not_done(format!("the leader at {addr} is not reached: {}", status.message()), None),
@@ -81,12 +79,14 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::headers::NOT_DONE_HEADER;
+    use crate::{Dial, Timing, headers::NOT_DONE_HEADER};
 
     #[tokio::test]
     async fn only_a_request_that_never_reached_the_leader_is_marked_not_done() {
         let marked = async |failure: Status| {
-            let passed = pass_on::<(), (), _>("leader:7400", (), |_| async { Err(failure) }).await;
+            let dial = Dial::new(|_| tonic::transport::Endpoint::from_static("http://leader").connect_lazy());
+            let forward = Forward::new(dial, Timing::default());
+            let passed = pass_on::<(), _>(&forward, "leader:7400", |_| async { Err(failure) }).await;
             passed.expect_err("it failed").metadata().contains_key(NOT_DONE_HEADER)
         };
         assert!(marked(Status::from_error(Box::new(tonic::ConnectError("no such name".into())))).await);

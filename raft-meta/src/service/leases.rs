@@ -111,12 +111,16 @@ async fn open(
 
 async fn keepalive(
     running: &Running,
-    request: wire::KeepaliveRequest,
+    mut request: wire::KeepaliveRequest,
 ) -> Result<wire::KeepaliveResponse, Status> {
-    if let Ok(at) = request.at.parse() {
-        let node = running.machine.read().session(SessionId(request.session)).map(|s| Arc::clone(&s.node));
-        if let Some(node) = node {
-            running.dial.book().told(&node.peer_addr, Process::Session(request.session), Some(at));
+    let session = SessionId(request.session);
+    let node = running.machine.read().session(session).map(|s| Arc::clone(&s.node));
+    if let Some(node) = node {
+        if let Ok(at) = request.at.parse() {
+            running.dial.book().told(&node.peer_addr, Process::Session(session.0), Some(at));
+        }
+        if let Some(report) = request.links.take() {
+            running.links.lock().note(running.clock.boottime(), session, report.into());
         }
     }
     let keepalive = Keepalive::from(request);
@@ -129,7 +133,8 @@ async fn keepalive(
     let answer = tokio::time::timeout(TICK, answer)
         .await
         .map_err(|_| Status::unavailable("no Tick was committed in time; repeat"))?;
-    Ok(answer.map_err(|_| gone())?.into())
+    let standing = wire::Standing::from(running.links.lock().standing(session)).into();
+    Ok(wire::KeepaliveResponse { standing, ..answer.map_err(|_| gone())?.into() })
 }
 
 async fn batch(

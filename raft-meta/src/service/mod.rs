@@ -2,7 +2,7 @@
 //!
 //! | callers | services |
 //! |---|---|
-//! | nodes | `Meta`, `State` |
+//! | nodes | `Meta`, `State`, `LinkTable` |
 //! | members | `Raft`, `MemberSteps`, `Bootstrap` |
 //! | administrators | `Members`, and `Steer` through nodes |
 //!
@@ -22,6 +22,7 @@ mod bootstrap;
 mod forward;
 mod leaders;
 mod leases;
+mod links;
 mod members;
 mod plan;
 mod raft;
@@ -38,6 +39,7 @@ use millet_proto::{
     WireError,
     wire::{
         bootstrap_server::BootstrapServer,
+        link_table_server::LinkTableServer,
         member_steps_server::MemberStepsServer,
         members_server::{Members, MembersServer},
         meta_server::MetaServer,
@@ -81,6 +83,7 @@ impl Services {
             .add_service(
                 raft.max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES),
             )
+            .add_service(LinkTableServer::new(links::Service(shared())))
             .add_service(BootstrapServer::new(bootstrap::Service(shared())))
             .add_service(MembersServer::new(members::Service(shared())))
             .add_service(MemberStepsServer::new(members::Steps(shared())))

@@ -242,11 +242,12 @@ impl State for Service {
     ) -> Result<Response<wire::StateBatchResponse>, Status> {
         let message = request.into_inner();
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
-        let Route::There(addr, channel) = route else {
+        let Route::There(addr) = route else {
             return self.batch_here(&running, message).await.map(Response::new);
         };
         let has_commits = message.ops.iter().any(|op| matches!(op.kind, Some(Kind::Commit(_))));
-        pass_on(&addr, wire::StateBatchRequest { forwarded: true, ..message }, async move |m| {
+        let m = wire::StateBatchRequest { forwarded: true, ..message };
+        pass_on(&running.forward, &addr, async move |channel| {
             if has_commits { client(channel).commit(m).await } else { client(channel).batch(m).await }
         })
         .await
@@ -258,9 +259,9 @@ impl State for Service {
     ) -> Result<Response<wire::StateReadResponse>, Status> {
         let message = request.into_inner();
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
-        if let Route::There(addr, channel) = route {
+        if let Route::There(addr) = route {
             let message = wire::StateReadRequest { forwarded: true, ..message };
-            return pass_on(&addr, message, async move |m| client(channel).read(m).await).await;
+            return pass_on(&running.forward, &addr, async move |to| client(to).read(message).await).await;
         }
         check_batch(message.queries.len())?;
         let queries =
@@ -275,9 +276,9 @@ impl State for Service {
     ) -> Result<Response<wire::StateSealResponse>, Status> {
         let message = request.into_inner();
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
-        if let Route::There(addr, channel) = route {
+        if let Route::There(addr) = route {
             let message = wire::StateSealRequest { forwarded: true, ..message };
-            return pass_on(&addr, message, async move |m| client(channel).seal(m).await).await;
+            return pass_on(&running.forward, &addr, async move |to| client(to).seal(message).await).await;
         }
         let wire::StateSealRequest { target, only_if_empty, .. } = message;
         if !(1..=TARGET_BYTES).contains(&target.len()) {

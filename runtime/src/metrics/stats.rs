@@ -3,6 +3,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use millet_core::outcomes::CallOutcomes;
+
+use super::stripe::STRIPES;
+
 /// The counters of one runtime.
 #[derive(Default)]
 pub struct Counters {
@@ -28,6 +32,8 @@ pub struct Counters {
     pub images_lost: Counter,
     /// See [`RuntimeStats::rebalance_planned`].
     pub rebalance_planned: Counter,
+    /// The calls of references, except those that a grain on this node has answered.
+    pub outcomes: [CallOutcomes; STRIPES],
 }
 
 impl Counters {

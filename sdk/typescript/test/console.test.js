@@ -293,6 +293,28 @@ test("without tokens, another site neither acts, reads nor frames", async (t) =>
     for (const title of ["Hot grains", "Slow grains"]) ok(await isInSight(card(page, title).locator("th.number")));
     ok(!(await page.textContent("main")).includes("millet.Reminders"));
   });
+  await t.test("shows failing links, nodes set aside and zones, with names as text", async () => {
+    // No link of a single node can fail, so its status is changed on the way.
+    await page.route("**/api/GetStatus", async (route) => {
+      const cluster = await (await route.fetch()).json();
+      Object.assign(cluster.nodes[0], { name: "w1", isSetAside: true, labels: { zone: "north" } });
+      cluster.failingLinks = [
+        { from: "w1", to: "w2" },
+        { from: HOSTILE, to: "w1" },
+        { from: "w1", to: "database" },
+      ];
+      await route.fulfill({ json: cluster });
+    });
+    await open(page, "Nodes");
+    await shows(card(page, "Failing links"), "w1 (zone north)database, w2");
+    await shows(card(page, "Failing links"), /<img src=x.*\\u\{202e\}.*w1 \(zone north\)/);
+    equal(await page.locator("main img").count(), 0);
+    await shows(card(page, "Nodes"), "set asideUndrainnorth");
+    await shows(card(page, "Members"), "w1north");
+    await isAccessible(page);
+    await page.unrouteAll({ behavior: "wait" });
+    await card(page, "Failing links").waitFor({ state: "detached" });
+  });
   await open(page, "Parked messages");
   await shows(page.locator("main .empty"), /^No message is parked\.$/);
   await node.stop();

@@ -55,6 +55,17 @@ async fn a_node_without_a_pool_uses_those_of_others_and_loses_no_call_when_one_l
 }
 
 #[tokio::test(start_paused = true)]
+async fn n7_a_caller_prefers_the_workers_of_a_pool_in_its_own_zone() {
+    let hosts = |node: millet::NodeBuilder| node.module("work", |node| node.grain::<pool::Spot>());
+    let mut cluster = cluster(&["zone=a", "zone=c", "work=1,zone=b", "work=1,zone=a"], hosts).await;
+    assert_eq!(pool::spread::<4>(&cluster, 0, 0..40).await, [0, 0, 0, 40]);
+    let [_, _, in_b, in_a] = pool::spread::<4>(&cluster, 1, 0..40).await;
+    assert!(in_a > 0 && in_b > 0, "a zone without workers uses all");
+    assert!(cluster.leave(3).await.closed);
+    assert_eq!(pool::spread::<3>(&cluster, 0, 0..40).await, [0, 0, 40]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn every_node_has_its_own_grain_without_a_call_and_no_other_node_runs_it() {
     let mut cluster = cluster(&["", ""], |node| node.grain::<per_node::Spot>()).await;
     assert_eq!([0, 1].map(|n| active(cluster.node(n))), [1, 1]);

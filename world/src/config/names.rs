@@ -7,6 +7,8 @@ pub(super) const PREFIX: &str = "MILLET_";
 /// The pod's address, used if `node.peer_address` is empty. The name has no section so that one chart also serves
 /// builds without that setting: they refuse unknown variables within a section, but ignore this one.
 pub(crate) const POD_IP: &str = "MILLET_POD_IP";
+/// The pod's zone, used if the settings name none. It has no section for the same reason.
+pub(crate) const POD_ZONE: &str = "MILLET_POD_ZONE";
 
 pub(crate) const SECTIONS: [&str; 3] =
     [ClusterSettings::SECTION, NodeSettings::SECTION, SecuritySettings::SECTION];

@@ -6,7 +6,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::{
     ClusterSettings, Config, SecuritySettings,
-    names::{POD_IP, PREFIX, SECTIONS, distance, section},
+    names::{POD_IP, POD_ZONE, PREFIX, SECTIONS, distance, section},
     settings::Section,
     strays,
 };
@@ -113,10 +113,11 @@ pub(super) fn environment(
     env: impl IntoIterator<Item = (String, String)>,
     locations: &mut Locations,
 ) -> Result<(), ConfigError> {
-    let mut pod_ip = None;
+    let (mut pod_ip, mut pod_zone) = (None, None);
     for (variable, text) in env {
-        if variable == POD_IP {
-            pod_ip = Some(text.trim().to_owned()).filter(|ip| !ip.is_empty());
+        if variable == POD_IP || variable == POD_ZONE {
+            let of_pod = if variable == POD_IP { &mut pod_ip } else { &mut pod_zone };
+            *of_pod = Some(text.trim().to_owned()).filter(|text| !text.is_empty());
             continue;
         }
         let Some(rest) = variable.strip_prefix(PREFIX).map(str::to_ascii_lowercase) else { continue };
@@ -135,12 +136,16 @@ pub(super) fn environment(
         }
         config.node.peer_address = ip;
     }
+    if let Some(zone) = pod_zone.filter(|_| config.node.zone_name().is_none()) {
+        locations.insert("node.zone".into(), POD_ZONE.into());
+        config.node.zone = zone;
+    }
     Ok(())
 }
 
 /// Whether a variable may be a setting.
 pub(super) fn is_setting(variable: &str) -> bool {
-    variable == POD_IP
+    [POD_IP, POD_ZONE].contains(&variable)
         || variable.strip_prefix(PREFIX).is_some_and(|rest| section(&rest.to_ascii_lowercase()).is_some())
 }
 

@@ -211,6 +211,8 @@ settings! {
         election_max_ms: u64 = 600_u64;
         /// Milliseconds for which a metadata leader that has lost its quorum pauses its heartbeats.
         quorum_probe_ms: u64 = 1300_u64;
+        /// The zone to whose members the metadata leadership moves while their links hold. Empty: none is preferred.
+        leader_zone: String = "";
     }
 }
 
@@ -223,6 +225,8 @@ settings! {
         roles: Vec<String> = ["meta", "worker"].map(String::from);
         /// Labels such as `zone=a`. They decide which grain types and modules the node hosts, and which prefer it.
         labels: Vec<String> = [];
+        /// The node's zone, which becomes its label `zone`. Empty: that label, else `MILLET_POD_ZONE`.
+        zone: String = "";
         /// The node's share of shards and grains, from 1 to 1000: with 200 it gets twice as many as a node with 100.
         weight: u64 = 100_u64;
         /// The maximum number of activations on the node; 0: no limit. Above 90% of it, idle activations end early.

@@ -12,7 +12,7 @@ pub(super) fn find(names: impl Iterator<Item = String>) -> Vec<String> {
     let keys = Config::reference();
     let said = |name: String| {
         let rest = name.strip_prefix(names::PREFIX)?.to_ascii_lowercase();
-        if names::section(&rest).is_some() || OTHERS.contains(&rest.as_str()) {
+        if names::section(&rest).is_some() || OTHERS.contains(&rest.as_str()) || name == names::POD_ZONE {
             return None;
         }
         let meant = keys.iter().find(|known| known.key == rest).or_else(|| {

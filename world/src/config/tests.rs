@@ -75,6 +75,26 @@ fn a_pods_address_counts_where_the_setting_is_empty() {
 }
 
 #[test]
+fn n7_a_zone_is_a_label_and_that_of_the_pod_is_the_last_choice() {
+    let read = |env: &[(&str, &str)]| {
+        let env = env.iter().map(|(name, text)| (format!("MILLET_{name}"), (*text).to_owned()));
+        Config::read(None, env)
+            .map(|config| config.node.zone_name().unwrap_or_default())
+            .map_err(|e| e.to_string())
+    };
+    assert_eq!(read(&[("POD_ZONE", "eu-1a")]).as_deref(), Ok("eu-1a"));
+    assert_eq!(read(&[("POD_ZONE", "")]).as_deref(), Ok(""));
+    assert_eq!(read(&[("POD_ZONE", "a"), ("NODE_ZONE", "b")]).as_deref(), Ok("b"));
+    assert_eq!(read(&[("POD_ZONE", "a"), ("NODE_LABELS", "zone=c")]).as_deref(), Ok("c"));
+    let said = read(&[("NODE_ZONE", "b"), ("NODE_LABELS", "zone=c")]).expect_err("refused");
+    assert!(said.contains("remove one of the two"), "{said}");
+    for name in ["NODE_ZONE", "POD_ZONE", "CLUSTER_LEADER_ZONE"] {
+        let said = read(&[(name, "eu west")]).expect_err("refused");
+        assert!(said.contains(name) && said.contains("letters"), "{said}");
+    }
+}
+
+#[test]
 fn r4_contradicting_times_are_refused_with_the_rule_and_the_numbers() {
     let said = read("[cluster]\nsession_ttl_ms = 2000\n").expect_err("refused");
     assert!(said.contains("1.6s") && said.contains("2.55s") && said.contains("600ms"), "{said}");
@@ -250,7 +270,7 @@ fn a_variable_that_was_meant_to_set_something_is_told_its_name() {
     ] {
         assert_eq!(said(name), [format!("{name} sets nothing; did you mean {meant}?")]);
     }
-    let others = "LOG LAUNCHER ENDPOINT ADMIN CA_FILE TOKEN_FILE TOKEN CONTEXT GOLDEN NO_SKIP NODE_NAME PORT \
+    let others = "POD_ZONE LOG LAUNCHER ENDPOINT ADMIN CA_FILE TOKEN_FILE TOKEN CONTEXT GOLDEN NO_SKIP NODE_NAME PORT \
                   SERVICE_HOST STORAGE_DIR TEST_DIR";
     for name in others.split_whitespace() {
         assert_eq!(said(&format!("MILLET_{name}")), Vec::<String>::new(), "{name}");

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use millet_core::{Address, labels, weight};
+use millet_core::{Address, labels, weight, zone};
 
 use super::{
     Config, NodeSettings,
@@ -10,6 +10,38 @@ use super::{
     ports::PortId,
 };
 use crate::config::rights::Level;
+
+impl NodeSettings {
+    /// The labels of `node.labels` and `node.zone`. Settings that have not passed their check may give none.
+    #[doc(hidden)]
+    pub fn all_labels(&self) -> labels::Labels {
+        let mut all = labels::parse(&self.labels).unwrap_or_default();
+        all.extend((!self.zone.is_empty()).then(|| (zone::LABEL.into(), self.zone.clone())));
+        all
+    }
+
+    /// The node's zone, if it has one.
+    #[doc(hidden)]
+    pub fn zone_name(&self) -> Option<String> {
+        self.all_labels().remove(zone::LABEL).filter(|zone| !zone.is_empty())
+    }
+}
+
+fn zones(config: &Config) -> Checked {
+    let node = &config.node;
+    for (key, name) in [("node.zone", &node.zone), ("cluster.leader_zone", &config.cluster.leader_zone)] {
+        labels::check(zone::LABEL, Some(name))
+            .map_err(|why| InvalidValue { key, why: format!("is wrong: {why}") })?;
+    }
+    let labelled = labels::parse(&node.labels).unwrap_or_default().remove(zone::LABEL);
+    match labelled.filter(|label| !node.zone.is_empty() && *label != node.zone) {
+        Some(label) => Err(InvalidValue {
+            key: "node.zone",
+            why: format!("is {:?}, but node.labels has zone={label}; remove one of the two", node.zone),
+        }),
+        None => Ok(()),
+    }
+}
 
 /// Checks every setting whose type admits invalid values.
 pub(super) fn check(config: &Config) -> Checked {
@@ -43,6 +75,7 @@ pub(super) fn check(config: &Config) -> Checked {
     }
     labels::parse(&n.labels)
         .map_err(|why| InvalidValue { key: "node.labels", why: format!("is wrong: {why}") })?;
+    zones(config)?;
     one_of("node.log", &n.log, &["text", "json"])?;
     n.roles.iter().try_for_each(|role| one_of("node.roles", role, &["meta", "worker", "gateway"]))?;
     Level::parse(&n.admin_permission, None)

@@ -54,6 +54,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
             certificate_ends_in_ms: admin.expiry.as_ref().and_then(Expiry::ending).map(millis),
             build: runtime.build_name().into(),
             files: files.collect(),
+            is_set_aside: directory.is_set_aside(),
             ..NodeState::default()
         }),
         types: types.collect(),

@@ -194,6 +194,7 @@ impl Link {
         let running = &mut self.calls.lists_mut().running;
         let Some(at) = running.iter().position(|call| call.number == number) else { return };
         let call = running.remove(at);
+        self.policy.figures.outcomes.note(call.target.ty.as_str(), &outcome);
         if call.has_anonymous_key && (call.named.is_none() || call.deferred.is_some() || outcome.is_err()) {
             self.policy.chose_key(self.address, now.boot);
         }

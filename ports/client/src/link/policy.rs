@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use millet_core::{BootTime, map::Seeded};
+use millet_core::{BootTime, map::Seeded, outcomes::CallOutcomes};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde_json::{Value, json};
 
@@ -102,6 +102,9 @@ pub struct Figures {
     pub gaps: u64,
     /// Refusals and ends of connections.
     pub refusals: Vec<(Reason, u64)>,
+    /// The calls that have ended, by whose grain was called and by their outcome.
+    #[doc(hidden)]
+    pub outcomes: Vec<(&'static str, &'static str, u64)>,
 }
 
 #[derive(Default)]
@@ -112,6 +115,7 @@ pub(super) struct Counters {
     pub(super) calls: AtomicU64,
     pub(super) messages: AtomicU64,
     pub(super) gaps: AtomicU64,
+    pub(super) outcomes: CallOutcomes,
 }
 
 impl Counters {
@@ -226,12 +230,13 @@ impl Policy {
     }
 
     pub(crate) fn figures(&self) -> Figures {
-        let Counters { sessions, logins, resumes, calls, messages, gaps } = &self.figures;
+        let Counters { sessions, logins, resumes, calls, messages, gaps, outcomes } = &self.figures;
         let [sessions, logins, resumes, calls, messages, gaps] =
             [sessions, logins, resumes, calls, messages, gaps].map(|counter| counter.load(Relaxed));
         let refusals =
             Reason::ALL.iter().zip(&self.refusals).map(|(why, n)| (*why, n.load(Relaxed))).collect();
-        Figures { sessions, logins, resumes, calls, messages, gaps, refusals }
+        let outcomes = CallOutcomes::sums(std::slice::from_ref(outcomes));
+        Figures { sessions, logins, resumes, calls, messages, gaps, refusals, outcomes }
     }
 
     pub(crate) fn count(&self, reason: Reason) {

@@ -33,13 +33,10 @@ async fn send<T, F: Future<Output = Result<Response<T>, Status>>>(
     limit: Duration,
     call: impl FnOnce(Wire<Channel>, String) -> F,
 ) -> Result<Option<T>, Failure> {
-    let member = channels.leader();
-    let mut client = Wire::new(channels.channel(member)?)
-        .max_encoding_message_size(MESSAGE_BYTES)
-        .max_decoding_message_size(MESSAGE_BYTES);
-    let call = call(client.clone(), channels.cluster.to_string());
-    let answer = async {
-        match call.await {
+    let answer = async |to| {
+        let mut client =
+            Wire::new(to).max_encoding_message_size(MESSAGE_BYTES).max_decoding_message_size(MESSAGE_BYTES);
+        match call(client.clone(), channels.cluster.to_string()).await {
             // A node that is no member gives the same answer, but it also fails an empty batch.
             Err(status) if status.code() == Code::Unimplemented => {
                 let empty =
@@ -49,7 +46,7 @@ async fn send<T, F: Future<Output = Result<Response<T>, Status>>>(
             answer => Ok(answer?.map(Some)),
         }
     };
-    channels.answered(member, tokio::time::timeout(limit, answer).await)
+    channels.ask(limit, answer).await
 }
 
 fn unsupported() -> StoreError {

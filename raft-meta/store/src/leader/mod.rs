@@ -22,18 +22,24 @@
 //! and its next Tick advances cluster time by 200 ms only. So the stall does not expire the sessions.
 //!
 //! The module is pure: the driver passes the time in, and proposes the decisions that come out. `planner` and `steer`
-//! decide about shards.
+//! decide about shards. `links` and `succession` decide what to do about links that stay broken.
 
 mod chosen;
 mod clock;
+mod links;
 mod planner;
 mod renewals;
 mod steer;
+mod succession;
 
 pub use clock::{LeaderClock, Turn};
+#[doc(hidden)]
+pub use links::{LinkTable, SessionFacts};
 pub use planner::Planner;
 pub use renewals::{ClosedSet, Offered, Proposal, Renewals};
 pub use steer::Steering;
+#[doc(hidden)]
+pub use succession::{Advice, MassExpiry, Reason, Succession, Voter};
 
 use crate::machine::{Command, Machine};
 

@@ -140,6 +140,12 @@ impl<W> Renewals<W> {
         lives
     }
 
+    /// Whether its renewals have been stopped.
+    #[doc(hidden)]
+    pub fn is_evicted(&self, session: SessionId) -> bool {
+        self.evicted.contains(&session)
+    }
+
     /// Sessions heard from since the last close.
     pub fn len(&self) -> usize {
         self.open.len()

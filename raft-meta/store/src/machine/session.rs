@@ -51,6 +51,12 @@ impl Session {
         }
     }
 
+    /// Whether it was renewed within half its TTL before the cluster time `now_ms`.
+    #[doc(hidden)]
+    pub fn is_fresh(&self, now_ms: u64) -> bool {
+        self.deadline_ms.saturating_sub(now_ms) * 2 >= self.ttl_ms
+    }
+
     /// Whether it may be chosen for something new.
     pub fn may_be_chosen(&self) -> bool {
         self.state == SessionState::Alive

@@ -131,6 +131,7 @@ impl AnyRef {
     #[inline(never)]
     fn other_result<T, E>(&self, method: &MethodTable<T, E>, ended: Ended) -> Result<T, CallError<E>> {
         let info = &method.facts.info;
+        self.count(&ended);
         let error = match ended {
             Ended::Value => unreachable!("`result` takes a value"),
             Ended::Encoded(outcome) => {
@@ -150,6 +151,17 @@ impl AnyRef {
             }
             CallError::Platform(error) => CallError::Platform(self.failed(error)),
         })
+    }
+
+    #[inline(never)]
+    fn count(&self, ended: &Ended) {
+        let (outcomes, ty) =
+            (&self.binding.deps.counters.outcomes[crate::stripe::stripe()], self.binding.service.name);
+        match ended {
+            Ended::Value => {}
+            Ended::Encoded(outcome) => outcomes.note(ty, outcome),
+            Ended::Failed(error) | Ended::Refused(error) => outcomes.note_failure(ty, error.kind()),
+        }
     }
 
     /// Counts a result with fields that this build does not know (G12).

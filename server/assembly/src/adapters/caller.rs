@@ -44,3 +44,22 @@ impl Caller for NodeCaller {
         })
     }
 }
+
+/// A [`Caller`] that counts its calls by their outcome, for a port.
+#[cfg(feature = "cluster")]
+pub struct Counting {
+    /// Makes the calls.
+    pub caller: Arc<dyn Caller>,
+    /// Counts them.
+    pub outcomes: Arc<millet_core::outcomes::CallOutcomes>,
+}
+
+#[cfg(feature = "cluster")]
+impl Caller for Counting {
+    fn call(&self, call: Call) -> BoxFuture<'_, Outcome> {
+        let (ty, outcome) = (call.target.ty.clone(), self.caller.call(call));
+        Box::pin(futures::FutureExt::inspect(outcome, move |outcome| {
+            self.outcomes.note(ty.as_str(), outcome)
+        }))
+    }
+}

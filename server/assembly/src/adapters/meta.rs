@@ -27,6 +27,14 @@ impl Clients {
         self.0.get_or_init(|| (MetaClient::new(options), StateClient::new(options)));
     }
 
+    /// How long the requests to each of the two groups have taken.
+    pub fn latencies(&self) -> impl Iterator<Item = (&'static str, millet_core::Distribution)> {
+        self.0
+            .get()
+            .into_iter()
+            .flat_map(|(meta, state)| [("meta", meta.latency()), ("state", state.latency())])
+    }
+
     fn meta(&self) -> Result<&MetaClient, MetaError> {
         let unknown = || MetaError::Unavailable(NO_CLUSTER.to_owned());
         self.0.get().map(|(meta, _)| meta).ok_or_else(unknown)

@@ -101,10 +101,14 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     };
     let outside = serve(&assembly, &mut ports, leaving.clone())?;
     let check = start_check(&assembly, outside.clone(), warns);
+    #[cfg(feature = "cluster")]
+    let network = super::network::Network::of(&assembly);
     security.keep_up(&world, stop.clone());
     parts.start_store_tasks(&world, &stores, &stop);
 
     let finish = Finish {
+        #[cfg(feature = "cluster")]
+        network,
         check,
         stop: stop.clone(),
         world: world.clone(),
@@ -198,7 +202,10 @@ fn serve(
     let &Assembly { world, stores, transport, parts, stop, .. } = node;
     let outside = Outside::new(node);
     if let Some((port, listener)) = ports.take(PortId::Peer) {
-        let routes = stores.serve(outside.for_peers(Routes::new(transport.service())));
+        let routes = Routes::new(transport.service());
+        #[cfg(feature = "cluster")]
+        let routes = routes.add_service(transport.prober().service());
+        let routes = stores.serve(outside.for_peers(routes));
         // The transport takes the lanes to the grains' threads. The rest runs where no turn can delay it.
         let rest = transport.listen(listener, &port, stop.clone());
         let (name, stop) = (port.name(), stop.clone().cancelled_owned());
@@ -264,6 +271,8 @@ struct Finish {
     security: SecuritySettings,
     outside: Outside,
     database: Option<Postgres>,
+    #[cfg(feature = "cluster")]
+    network: Option<super::network::Network>,
 }
 
 impl Finish {
@@ -296,6 +305,11 @@ impl Finish {
         let begins = move |session: &SessionLease| reports.iter().for_each(|r| r.begins(session));
         self.database.iter().for_each(|database| database.joined(&cluster));
         self.outside.joined(cluster.clone());
+        #[cfg(feature = "cluster")]
+        if let Some(network) = self.network {
+            let watching = self.stop.clone().run_until_cancelled_owned(network.watch(cluster.clone()));
+            self.world.io.spawn("network", Box::pin(watching.map(drop)));
+        }
         let identity = Arc::new(DirectoryIdentity(Arc::downgrade(&self.directory)));
         self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));
         self.directory.start_with_watch_on(&*self.world.io);

@@ -3,7 +3,7 @@
 //! must have tried to connect to it. Every node must have found that its build fits the cluster (D2).
 //!
 //! A ready node stays ready for ten seconds after it loses its leader or session, so that a metadata failover takes no
-//! node out of service (R4).
+//! node out of service (R4). One that is set aside is not ready from then on (N4).
 
 use std::{
     sync::{Arc, Weak},
@@ -71,9 +71,10 @@ pub(super) async fn report(
         // A member that is being dropped is ignored.
         let member = member.as_ref().and_then(Weak::upgrade);
         let (now, waits) = (clock.boottime(), waits_for(&here, member.as_deref()));
+        let is_set_aside = here.is_set_aside();
         drop((here, member));
         let waits = verdict.waits_for(waits.or_else(|| database.as_ref()?.waits_for()));
-        let ready = readiness.look(waits.is_none(), now) && !leaving.is_cancelled();
+        let ready = readiness.look(waits.is_none(), now) && !leaving.is_cancelled() && !is_set_aside;
         let waits = if leaving.is_cancelled() { LEAVING.into() } else { waits.unwrap_or_default() };
         log.note(&waits, ready);
         reporters.iter().for_each(|reporter| reporter.say(ready, &waits));

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits,
+    AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, limits,
     marks::{Audience, Marks},
     service::Aliases,
     world::{Spawner, Threads},
@@ -230,7 +230,7 @@ impl Hosting {
         let builder = builder.build_name(&self.build_name).resource(self.file_statuses);
         let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
         let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
-            labels: labels::parse(&node.labels).expect("the settings were checked"),
+            labels: node.all_labels(),
             only_calls,
             max_activations: (node.max_activations > 0).then_some(node.max_activations),
             max_memory: (node.max_memory_bytes > 0).then(|| (node.max_memory_bytes, threads.clone())),

@@ -10,6 +10,7 @@
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `opening`: probes while the stores open. `health`: when the node says that it is ready.
 //!   `blocked`: logs the turns that block its threads.
+//! - `network`: probes its links, and steps aside when they fail.
 //! - `leave`: the graceful way out.
 
 #[cfg(not(feature = "cluster"))]
@@ -28,6 +29,8 @@ mod json_file;
 mod leave;
 mod listeners;
 mod named_stores;
+#[cfg(feature = "cluster")]
+mod network;
 #[cfg(feature = "cluster")]
 mod opening;
 #[cfg(feature = "cluster")]

@@ -1,13 +1,17 @@
 //! Serves the ports `api` and `admin`.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use millet_admin::{
     http::{Pages, PortService, ProgramPage, ProgramPages, with_console_and_pages},
-    metrics::{ClientSources, Front, GatewaySources, Sources},
+    metrics::{ClientSources, Front, GatewaySources, Metric, Sources},
     service::{Admin, GrainCalls, Guard},
 };
-use millet_core::{BoxFuture, limits};
+use millet_core::{BoxFuture, limits, outcomes::CallOutcomes};
 use millet_ports::{
     api::{Api, PlainPost},
     listen::{Port, Signs, pulse},
@@ -24,7 +28,7 @@ use super::{
     StartError, assemble::LISTENER_GRACE, console_page::ConsolePage, database::Postgres, health::Reporter,
     listeners::Listeners, parts::Assembly,
 };
-use crate::deploys::build::Running;
+use crate::{adapters::caller::Counting, deploys::build::Running};
 
 /// Calls that are under way when the port closes get their default deadline. Longer ones end as `Unknown`.
 const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
@@ -34,7 +38,11 @@ type Bound = (Port, Box<dyn Listener>);
 
 /// The admin service, which also answers other nodes' admin services.
 #[derive(Clone)]
-pub(super) struct Outside(Arc<Admin>);
+pub(super) struct Outside {
+    admin: Arc<Admin>,
+    /// The calls that have come through the port `api`.
+    api_calls: Arc<CallOutcomes>,
+}
 
 impl Outside {
     pub(super) fn new(&Assembly { world, security, stores, parts, .. }: &Assembly<'_>) -> Self {
@@ -52,7 +60,7 @@ impl Outside {
         admin.set_arguments_to_json(Box::new(move |ty, method, args| {
             interfaces.arguments_to_json(ty, method, args)
         }));
-        Self(admin)
+        Self { admin, api_calls: Arc::default() }
     }
 
     /// Answers probes on the admin port until the stores are open.
@@ -69,7 +77,7 @@ impl Outside {
 
     /// Adds the service `Inspect`, which other nodes' admin services call.
     pub(super) fn for_peers(&self, routes: Routes) -> Routes {
-        self.0.inspect_routes(routes)
+        self.admin.inspect_routes(routes)
     }
 
     /// Serves those of the two ports that are bound; returns where readiness is to be told.
@@ -78,10 +86,12 @@ impl Outside {
         node: &Assembly<'_>,
         ports: &mut Listeners,
     ) -> Result<Vec<Reporter>, StartError> {
-        self.0.set_calls(grain_calls(node, ports));
+        self.admin.set_calls(grain_calls(node, ports));
         let mut reporters = Vec::new();
         match ports.take(PortId::Api) {
-            Some(bound) => reporters.push(serve_api(node, bound, ports.address(PortId::Api))?),
+            Some(bound) => {
+                reporters.push(serve_api(node, bound, ports.address(PortId::Api), self.api_calls.clone())?)
+            }
             None => node.api.closed.cancel(),
         }
         if let Some(bound) = ports.take(PortId::Admin) {
@@ -92,7 +102,7 @@ impl Outside {
 
     /// Asks the other nodes for their manifests.
     pub(super) fn running(&self) -> BoxFuture<'static, Running> {
-        let admin = self.0.clone();
+        let admin = self.admin.clone();
         Box::pin(async move {
             match admin.other_manifests().await {
                 Ok(found) => (found.manifests, found.missing),
@@ -103,7 +113,7 @@ impl Outside {
 
     /// The node knows its cluster now.
     pub(super) fn joined(&self, cluster: String) {
-        self.0.joined(cluster);
+        self.admin.joined(cluster);
     }
 
     fn serve_admin(
@@ -123,14 +133,24 @@ impl Outside {
         let pages =
             if node.config.node.admin_permission == "metrics" { pages.with_open_metrics() } else { pages };
         let database = node.stores.database.clone();
-        let pages = pages.with_database(move |out| database.iter().for_each(|database| database.show(out)));
-        let routes = self.0.routes(Routes::new(service)).map_err(StartError::Reflection)?;
+        let pages = pages.with_others(move |out| database.iter().for_each(|database| database.show(out)));
+        let outcomes = self.api_calls.clone();
+        let pages = pages
+            .with_others(move |out| out.calls("api", &CallOutcomes::sums(std::slice::from_ref(&outcomes))));
+        let clients = node.stores.replicated().map(|stores| Arc::downgrade(stores.clients()));
+        let pages = pages.with_others(move |out| {
+            let clients = clients.as_ref().and_then(Weak::upgrade);
+            for (store, latency) in clients.iter().flat_map(|clients| clients.latencies()) {
+                out.distribution(Metric::StoreLatency, &[store], &latency);
+            }
+        });
+        let routes = self.admin.routes(Routes::new(service)).map_err(StartError::Reflection)?;
         let serve = |routes| PortService::new(millet_admin::serving::admin(&pages.layer(), &guard, routes));
         let service = match ports.address(PortId::Admin).filter(|_| node.config.node.console) {
             Some(address) => {
                 let scheme = if node.security.expiry(&world.clock).is_some() { "https" } else { "http" };
                 tracing::info!("the console is at {scheme}://{address}/console/");
-                let services = serve(self.0.console_routes(routes, guard.level));
+                let services = serve(self.admin.console_routes(routes, guard.level));
                 with_console_and_pages(services, guard.clone(), program_pages(node, ports))
             }
             None => serve(routes),
@@ -148,10 +168,11 @@ fn serve_api(
     &Assembly { world, config, security, parts, pools, api, .. }: &Assembly<'_>,
     (port, listener): Bound,
     address: Option<SocketAddr>,
+    outcomes: Arc<CallOutcomes>,
 ) -> Result<Reporter, StartError> {
     let service = Api::new(
         parts.interfaces.clone(),
-        parts.caller.clone(),
+        Arc::new(Counting { caller: parts.caller.clone(), outcomes }),
         world.clock.clone(),
         world.entropy.clone(),
         // Then only methods that are marked for outside callers may be called.

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use futures::FutureExt as _;
-use millet_core::{BoxFuture, Caller, GrainType, model::NodeInfo, weight};
+use millet_core::{BoxFuture, Caller, GrainType, model::NodeInfo, weight, zone};
 use millet_directory::{Deps, Directory, DirectoryConfig, Owners, Residents, TypeConfig};
 use millet_edge::{budget::Budget, view::draft::Drafts};
 use millet_ports::{api::Interfaces, listen::Addresses, peer::Transport, security::Security};
@@ -110,7 +110,9 @@ impl Parts {
             .ok()
             .filter(|_| !types.is_empty())
             .and_then(weight::declaration);
-        let offers = builder.offers().into_iter().chain(sweeps).chain(weight);
+        let zone = config.node.zone_name();
+        let own_zone = zone.as_deref().filter(|_| !types.is_empty()).and_then(zone::declaration);
+        let offers = builder.offers().into_iter().chain(sweeps).chain(weight).chain(own_zone);
         let name = &config.node.name;
         let info = NodeInfo {
             id: stores.node,
@@ -131,6 +133,7 @@ impl Parts {
             DirectoryConfig { node: stores.node, types },
             [called, builder.known()].concat(),
         );
+        zone.iter().for_each(|zone| directory.set_zone(zone));
         let owners: Arc<dyn Owners> = directory.clone();
         let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());

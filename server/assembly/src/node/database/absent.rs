@@ -58,5 +58,10 @@ impl Postgres {
     }
 
     #[cfg(feature = "cluster")]
+    pub(crate) fn answered_polls(&self) -> u64 {
+        match *self {}
+    }
+
+    #[cfg(feature = "cluster")]
     pub(crate) fn show(&self, _: &mut millet_admin::metrics::Exposition) {}
 }

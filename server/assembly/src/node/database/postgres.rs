@@ -142,7 +142,13 @@ impl Postgres {
         DatabaseFigures { is_up: stats.is_up, resets: stats.resets, losses: stats.losses }
     }
 
+    /// Rises twice a second while the database is reached.
+    pub(crate) fn answered_polls(&self) -> u64 {
+        self.store.answered_polls()
+    }
+
     pub(crate) fn show(&self, out: &mut Exposition) {
+        out.distribution(Metric::StoreLatency, &["database"], &self.store.latency());
         let stats = self.store.stats();
         for (metric, value) in [
             (Metric::DatabaseUp, stats.is_up.into()),

@@ -6,7 +6,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use millet_core::{BoxFuture, store::StateStore};
 use millet_raft_meta::{
     EngineKind, Member, MemberError, MemberOptions,
-    client::{ClientOptions, KeeperClient, MetaClient},
+    client::{ClientOptions, KeeperClient, LinkExchange, MetaClient},
     identity::{DataDir, is_named},
 };
 use millet_world::{
@@ -45,6 +45,7 @@ pub(crate) struct Replicated {
     clients: Arc<Clients>,
     /// The members' addresses.
     members: Vec<String>,
+    links: Arc<LinkExchange>,
 }
 
 impl Replicated {
@@ -70,7 +71,7 @@ impl Replicated {
         let clients = Arc::<Clients>::default();
         let (meta, store) = (Arc::new(ClusterMeta(clients.clone())), Arc::new(ClusterStore(clients.clone())));
         let is_member = member.as_ref().is_some_and(|member| member.membership().is_some());
-        let replicated = Self { member, _data_dir, clients, members };
+        let replicated = Self { member, _data_dir, clients, members, links: Arc::default() };
         let database = database.map(|checked| checked.open(store.clone(), is_member)).transpose();
         let database = database.inspect_err(|_| replicated.abandon(world))?;
         let store = database.as_ref().map_or(store as Arc<dyn StateStore>, Postgres::store);
@@ -100,6 +101,7 @@ impl Replicated {
     pub(crate) fn join(&self, world: &World, config: &Config) -> Joining {
         let (world, members, clients) = (world.clone(), self.members.clone(), self.clients.clone());
         let (member, alone, name) = (self.member.clone(), config.is_alone(), config.cluster.id.clone());
+        let links = self.links.clone();
         Box::pin(async move {
             let cluster = match member {
                 Some(member) => {
@@ -114,10 +116,18 @@ impl Replicated {
             clients.join(&options);
             let link: MakeLink = Box::new(move || {
                 let client = KeeperClient::new(&options.cluster, &options.members, options.dial);
-                Arc::new(ClusterKeeper(client))
+                Arc::new(ClusterKeeper(client.reporting(links)))
             });
             Ok((cluster, link))
         })
+    }
+
+    pub(crate) fn link_exchange(&self) -> &Arc<LinkExchange> {
+        &self.links
+    }
+
+    pub(crate) fn clients(&self) -> &Arc<Clients> {
+        &self.clients
     }
 
     pub(crate) fn members(&self) -> &[String] {
