@@ -162,6 +162,7 @@ spec:
             - { name: MILLET_POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: MILLET_CLUSTER_ID, value: "game-millet" }
             - { name: MILLET_NODE_NAME, value: $(POD_NAME) }
+            - { name: MILLET_POD_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
             - { name: MILLET_NODE_ROLES, value: "meta,worker" }
             - { name: MILLET_NODE_MEMBERS, value: "game-millet-0.game-millet-peers.play.svc.cluster.local:7400" }
             - { name: MILLET_NODE_DATA_DIR, value: /data/millet }
@@ -175,6 +176,8 @@ spec:
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
             - { name: MILLET_NODE_LOG, value: "json" }
             - { name: MILLET_SECURITY_ALLOW_PLAINTEXT, value: "true" }
+            - name: MILLET_NODE_LABELS
+              value: zone=a
           startupProbe:
             httpGet: { path: /startupz, port: admin, scheme: HTTP }
             periodSeconds: 1

@@ -158,7 +158,7 @@ shutdown:
   gracePeriodSeconds: null
 
 config:
-  # Settings of the section `cluster` (docs/config.md), the same for all pods, for example `session_ttl_ms: 6000`.
+  # Settings of the section `cluster` (docs/config.md), the same for all pods, for example `session_ttl_ms: 6000`, or `leader_zone: eu-west-1a`.
   cluster: {}
   # Settings of the section `node` that the chart does not make itself, for example `log: json`.
   node: { log: json }
@@ -215,7 +215,7 @@ monitoring:
   tokenSecret: ""
   # Alerts as a PrometheusRule; each names its page in docs/operate.
   rules: false
-  # A ConfigMap with Grafana boards (cluster, grains, data and commits, players), labelled `grafana_dashboard`.
+  # A ConfigMap with Grafana boards (cluster, network, grains, data and commits, players), labelled `grafana_dashboard`.
   dashboard: false
   # Labels that the operator looks for.
   labels: {}
@@ -245,6 +245,8 @@ pod:
   affinity: {}
   # Whether two pods may share a machine when there is no other: `ScheduleAnyway`, or `DoNotSchedule`.
   spreadOverMachines: ScheduleAnyway
+  # `DoNotSchedule` keeps a member pending rather than spread the members unevenly over zones (docs/operate/zones.md). Other pods always have `ScheduleAnyway`.
+  spreadMembersOverZones: ScheduleAnyway
   # A PriorityClass.
   priorityClassName: ""
 

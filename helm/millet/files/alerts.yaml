@@ -1,6 +1,6 @@
 # Alerts: the query, how long it must hold, the severity, the summary, and the page in docs/operate with its section.
-# SEL is replaced by what selects this cluster, NODES and MEMBERS by how many there should be. An alert that `needs` a
-# feature is left out without it. Each alert has a case in helm/alert-cases.txt.
+# SEL is replaced by what selects this cluster, NODES and MEMBERS by how many there should be, and HEARTBEAT_MS by that
+# setting. An alert that `needs` a feature is left out without it. Each alert has a case in helm/alert-cases.txt.
 
 # Cluster
 - alert: MilletNodesMissing
@@ -95,6 +95,86 @@
   says: "{{ $labels.pod }} refuses calls or tells: too many are on their way to other nodes."
   page: alerts
   section: a-node-is-at-a-limit
+
+# Network
+# Nodes keep probing a member that is down. So a node's links count only if more of them fail than members are missing.
+- alert: MilletLinkFails
+  expr: millet_peer_reachable{SEL} == 0 and on (pod) count by (pod) (millet_peer_reachable{SEL} == 0) > MEMBERS - scalar(count(count by (pod) (millet_raft_term{SEL})))
+  for: 90s
+  severity: warning
+  says: "{{ $labels.pod }} cannot reach {{ $labels.peer }}."
+  page: network
+  section: a-link-fails
+- alert: MilletNodeSetAside
+  expr: millet_node_set_aside{SEL} == 1
+  for: 1m
+  severity: warning
+  says: "{{ $labels.pod }} is set aside because its links have failed."
+  page: network
+  section: a-node-is-set-aside
+- alert: MilletLeaderHandedOver
+  expr: sum by (pod, reason) (increase(millet_raft_handovers_total{SEL,reason=~"undialled|expiring"}[15m])) > 0
+  for: 0s
+  severity: warning
+  says: "{{ $labels.pod }} has given up leadership because other nodes did not reach it ({{ $labels.reason }})."
+  page: network
+  section: a-leader-cannot-be-reached
+# With `irate`, the failures of one crash count for two scrapes at most. `rate` would keep them for its whole range.
+- alert: MilletCallsFail
+  expr: sum by (at) (irate(millet_calls_total{SEL,at!="caller",owner="program",outcome=~"unavailable|deadline|unknown"}[2m])) / sum by (at) (irate(millet_calls_total{SEL,at!="caller",owner="program"}[2m])) > 0.05
+  for: 2m
+  severity: warning
+  says: "{{ $value | humanizePercentage }} of the calls at the {{ $labels.at }} port get no answer from their grain."
+  page: network
+  section: calls-fail
+# Callers do not count what a grain on their own node answers, so the failures are compared with all turns.
+- alert: MilletCallsFailInCluster
+  expr: sum(irate(millet_calls_total{SEL,at="caller",owner="program",outcome=~"unavailable|deadline|unknown"}[2m])) > 0.05 * sum(irate(millet_grain_calls_total{SEL,type!~"millet[.].*"}[2m]))
+  for: 2m
+  severity: warning
+  says: "{{ $value | humanize }} calls a second get no answer from their grain."
+  page: network
+  section: calls-fail
+# Connections to a dead machine go silent too, but there new dials fail as well.
+- alert: MilletConnectionsGoSilent
+  expr: round(sum(increase(millet_peer_redials_total{SEL}[5m]) unless increase(millet_peer_failed_dials_total{SEL}[5m]) > 0)) >= 3
+  for: 1m
+  severity: warning
+  says: "About {{ $value }} connections between nodes went silent in 5 minutes, and were replaced."
+  page: network
+  section: connections-go-silent
+# One lost packet makes one probe slow, so two nodes must agree.
+- alert: MilletPeerIsSlow
+  expr: count by (peer) (millet_peer_round_trip_seconds{SEL} > HEARTBEAT_MS / 1000 and millet_peer_reachable{SEL} == 1) >= 2
+  for: 2m
+  severity: warning
+  says: "The round trip to {{ $labels.peer }} takes over HEARTBEAT_MS ms from {{ $value }} nodes."
+  page: network
+  section: a-peer-or-the-store-is-slow
+# A member that is down lags too, and has its own alert.
+- alert: MilletFollowerLags
+  expr: millet_raft_follower_lag_entries{SEL} > 1000 and on () count(count by (pod) (millet_raft_term{SEL})) >= MEMBERS
+  for: 2m
+  severity: warning
+  says: "Member {{ $labels.member }} is {{ $value }} entries behind the leader of the group {{ $labels.group }}."
+  page: network
+  section: a-peer-or-the-store-is-slow
+# It waits longer than its range, so that one failover does not fire it.
+- alert: MilletStoreIsSlow
+  expr: histogram_quantile(0.9, sum by (le, pod, store) (rate(millet_store_request_seconds_bucket{SEL}[2m]))) > 0.5
+  for: 3m
+  severity: warning
+  says: "One in ten requests of {{ $labels.pod }} to the store {{ $labels.store }} takes {{ $value | humanizeDuration }} or more."
+  page: network
+  section: a-peer-or-the-store-is-slow
+# As `milletctl check meta`, it accepts a single member, and a cluster that is all in one zone.
+- alert: MilletMajorityInOneZone
+  expr: count by (zone) (millet_node_zone_info{SEL} and on (pod) millet_raft_term{SEL}) > MEMBERS / 2 > 1 and on () count(count by (zone) (millet_node_zone_info{SEL})) > 1
+  for: 2m
+  severity: warning
+  says: "The zone {{ $labels.zone }} holds {{ $value }} of MEMBERS metadata members. Its loss would stop the cluster."
+  page: zones
+  section: one-zone-holds-a-majority
 
 # Grains
 - alert: MilletGrainOverloaded

@@ -10,9 +10,10 @@
 {{- $backup := include "millet.backup" . | fromJson }}
 {{- $cronJob := printf "namespace=%q,cronjob=%q" .Release.Namespace (printf "%s-backup" $name) }}
 {{- $features := dict "backup" $backup "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
+{{- $heartbeat := ((.Values.config).cluster).heartbeat_ms | default 100 | int64 | toString }}
 {{- $files := dict }}
 {{- range $path, $_ := .Files.Glob "files/**.yaml" }}
-{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "BACKUP_HOURS" (int $backup.maxAgeHours | toString) | replace "BACKUP_JOB" $cronJob | replace "SEL" $select | set $files $path }}
+{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "HEARTBEAT_MS" $heartbeat | replace "BACKUP_HOURS" (int $backup.maxAgeHours | toString) | replace "BACKUP_JOB" $cronJob | replace "SEL" $select | set $files $path }}
 {{- end }}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}
@@ -79,7 +80,7 @@ metadata:
 data:
   {{- $home := printf "%s-%s" $.Release.Namespace $name | trunc 40 }}
   {{- $hash := printf "%s/%s" $.Release.Namespace $name | sha256sum | trunc 12 }}
-  {{- range list "cluster" "grains" "data" "players" }}
+  {{- range list "cluster" "network" "grains" "data" "players" }}
   {{- $board := get $files (printf "files/boards/%s.yaml" .) | fromYaml }}
   {{- if or (not $board.needs) (get $features (toString $board.needs)) }}
   {{- /* Bookmarks depend on the uids, which have at most 40 characters. */}}

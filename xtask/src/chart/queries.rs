@@ -16,6 +16,8 @@ const BACKUP_SELECTOR: &str = r#"namespace="play",cronjob="game-millet-backup""#
 const CRON_JOB_SERIES: [&str; 2] = ["kube_cronjob_created", "kube_cronjob_status_last_successful_time"];
 /// Words that a list of labels follows.
 const GROUPINGS: [&str; 4] = ["by", "without", "on", "ignoring"];
+/// The metric that follows this only selects pods, so its other labels do not matter.
+const POD_FILTER: &str = "and on (pod) ";
 const AGGREGATIONS: [&str; 5] = ["sum", "min", "max", "avg", "count"];
 const OPERATORS: [&str; 7] = ["and", "or", "unless", "bool", "offset", "group_left", "group_right"];
 
@@ -62,12 +64,14 @@ impl Metrics {
     }
 
     /// Checks a query, and returns the labels that all of its metrics have and all of its aggregations keep.
-    /// It is stricter than PromQL: every metric must have every label that the query groups by.
+    /// It is stricter than PromQL: every metric must have every label that the query groups by, unless
+    /// it follows `and on (pod)`.
     pub fn check(&self, query: &str) -> Result<BTreeSet<String>> {
         let (mut named, mut grouped, mut kept) = (Vec::new(), Vec::new(), Vec::new());
         let mut rest = query;
         while let Some(start) = rest.find(is_word) {
             rest = &rest[start..];
+            let is_filter = query[..query.len() - rest.len()].ends_with(POD_FILTER);
             let (word, after) = rest.split_at(rest.find(|c| !is_word(c)).unwrap_or(rest.len()));
             rest = after.trim_start();
             if GROUPINGS.contains(&word) {
@@ -83,8 +87,10 @@ impl Metrics {
             {
                 let series = self.0.get(word).with_context(|| format!("{word} is no metric of a node"))?;
                 rest = series.check_selector(word, rest)?;
-                kept.push(series.labels.clone());
-                named.push((word, series));
+                if !is_filter {
+                    kept.push(series.labels.clone());
+                    named.push((word, series));
+                }
             }
         }
         for (name, series) in named {
@@ -107,7 +113,8 @@ impl Series {
             let mut parts = words(matcher);
             let label = parts.next().unwrap_or_default();
             ensure!(self.labels.contains(&label), "{name} has no label {label}");
-            for value in parts {
+            // No page lists the types of grains.
+            for value in parts.filter(|_| label != "type") {
                 ensure!(self.words.contains(&value), "{name} has no documented {label} {value}");
             }
         }
@@ -159,6 +166,7 @@ mod tests {
             (r#"rate(calls{SEL,outcome!="failed"}[5m]) > 0.1"#, "outcome pod"),
             ("sum by (le) (wait_bucket{SEL})", "le"),
             ("sum(calls{SEL}) or vector(0)", ""),
+            ("sum by (outcome) (calls{SEL} and on (pod) wait_sum{SEL})", "outcome"),
         ] {
             assert_eq!(check(query).unwrap(), words(labels).collect());
         }

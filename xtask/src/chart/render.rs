@@ -19,6 +19,8 @@ pub const MATRIX: &[(&str, &[&str])] = &[
         &[
             "mode=split",
             "replicas=5",
+            "pod.spreadMembersOverZones=DoNotSchedule",
+            "config.cluster.leader_zone=eu-west-1a",
             "tls.source=cert-manager",
             "tls.issuer.name=ca",
             "auth.tokensSecret=tokens",
@@ -46,6 +48,8 @@ pub const MATRIX: &[(&str, &[&str])] = &[
             "tls.enabled=false",
             BACKUP,
             "backup.existingClaim=own",
+            "pod.env[0].name=MILLET_NODE_LABELS",
+            "pod.env[0].value=zone=a",
         ],
     ),
     (
@@ -113,6 +117,8 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["shutdown.lameDuckMs=5"], "5 seconds are 5000"),
     (&["program={realm node}"], "program is the one word"),
     (&["config.cluster.session_ttl_ms=6"], "session_ttl_ms"),
+    (&["config.cluster.leader_zone=eu west"], "leader_zone"),
+    (&["pod.spreadMembersOverZones=true"], "spreadMembersOverZones"),
     (&["replica=3"], "replica"),
     (&["config.cluster.sesion_ttl_ms=4000"], "sesion_ttl_ms"),
     (&["resources.limits.memory=lots"], "memory"),

@@ -77,6 +77,8 @@ const SETS: &[(&str, &str)] = &[
          gateway.config.client_buffer_bytes=536870912,networkPolicy.clientFrom[0].podSelector.matchLabels.a=b",
     ),
     ("priority class", "pod.priorityClassName=system-cluster-critical"),
+    ("zones", "mode=split,pod.spreadMembersOverZones=DoNotSchedule,config.cluster.leader_zone=eu-west-1a"),
+    ("own zone", "pod.env[0].name=MILLET_NODE_ZONE,pod.env[0].value=a"),
 ];
 
 /// Text that looks like a number has to arrive as text.

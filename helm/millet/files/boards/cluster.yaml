@@ -19,11 +19,13 @@ stats:
     unit: short
     value: sum(millet_activations{SEL})
   - title: Calls
+    about: Without Millet's own grains.
     unit: ops
-    value: sum(rate(millet_grain_calls_total{SEL}[$__rate_interval]))
+    value: sum(rate(millet_grain_calls_total{SEL,type!~"millet[.].*"}[$__rate_interval]))
   - title: Latency, p99
+    about: Without Millet's own grains.
     unit: s
-    value: histogram_quantile(0.99, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL}[$__rate_interval])))
+    value: histogram_quantile(0.99, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL,type!~"millet[.].*"}[$__rate_interval])))
 rows:
   - title: Nodes
     graphs:
@@ -37,9 +39,10 @@ rows:
         draw:
           "{{pod}}": sum by (pod) (millet_activations{SEL})
       - title: Calls by node
+        about: Without Millet's own grains.
         unit: ops
         draw:
-          "{{pod}}": sum by (pod) (rate(millet_grain_calls_total{SEL}[$__rate_interval]))
+          "{{pod}}": sum by (pod) (rate(millet_grain_calls_total{SEL,type!~"millet[.].*"}[$__rate_interval]))
       - title: CPU, cores
         unit: short
         draw:
@@ -85,9 +88,11 @@ rows:
   - title: Network
     graphs:
       - title: Sent to other nodes
+        about: On the connections that a node has dialled, Raft and saves included. Answers are what came back on them.
         unit: Bps
         draw:
-          "{{pod}}": sum by (pod) (rate(millet_transport_sent_bytes_total{SEL}[$__rate_interval]))
+          "{{pod}}": sum by (pod) (rate(millet_peer_sent_bytes_total{SEL}[$__rate_interval]))
+          "answers to {{pod}}": sum by (pod) (rate(millet_peer_received_bytes_total{SEL}[$__rate_interval]))
       - title: Faults between nodes
         unit: ops
         draw:

@@ -7,14 +7,17 @@ stats:
     unit: short
     value: sum(millet_activations{SEL,type=~"$type"})
   - title: Calls
+    about: Without Millet's own grains.
     unit: ops
-    value: sum(rate(millet_grain_calls_total{SEL,type=~"$type"}[$__rate_interval]))
+    value: sum(rate(millet_grain_calls_total{SEL,type=~"$type",type!~"millet[.].*"}[$__rate_interval]))
   - title: Latency, p50
+    about: Without Millet's own grains.
     unit: s
-    value: histogram_quantile(0.5, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL,type=~"$type"}[$__rate_interval])))
+    value: histogram_quantile(0.5, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL,type=~"$type",type!~"millet[.].*"}[$__rate_interval])))
   - title: Latency, p99
+    about: Without Millet's own grains.
     unit: s
-    value: histogram_quantile(0.99, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL,type=~"$type"}[$__rate_interval])))
+    value: histogram_quantile(0.99, sum by (le) (rate(millet_grain_latency_seconds_bucket{SEL,type=~"$type",type!~"millet[.].*"}[$__rate_interval])))
   - title: Panics
     about: Within the chosen time range.
     unit: short
@@ -50,13 +53,14 @@ rows:
   - title: Failures
     graphs:
       - title: Calls refused or lost
-        about: The mailbox was full, the deadline passed before the turn, or the lease had ended.
+        about: The mailbox was full, the deadline passed before the turn, or the lease had ended. Calls that failed at the caller or at a port are counted for all types together.
         unit: ops
         empty: None
         draw:
           "{{type}} overloaded": sum by (type) (rate(millet_grain_overloaded_total{SEL,type=~"$type"}[$__rate_interval])) > 0
           "{{type}} expired": sum by (type) (rate(millet_grain_expired_total{SEL,type=~"$type"}[$__rate_interval])) > 0
           "{{type}} fenced": sum by (type) (rate(millet_grain_fenced_outputs_total{SEL,type=~"$type"}[$__rate_interval])) > 0
+          "{{outcome}} at {{at}}": sum by (at, outcome) (rate(millet_calls_total{SEL,owner="program",outcome!~"ok|refused"}[$__rate_interval])) > 0
       - title: Panics and failed activations
         unit: ops
         empty: None
