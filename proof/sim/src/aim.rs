@@ -47,10 +47,12 @@ pub enum Aim {
     Reshard,
     /// The bank's rush, while connections between workers break. Shows the rules of the queue of commits.
     Queue,
+    /// One fault of the network stands for seven TTLs, and service is demanded meanwhile. Shows the rules of G14.
+    Lasting,
 }
 
 impl Aim {
-    /// The aims that seeds take in turn. `Reshard` and `Queue` must be asked for.
+    /// The aims that seeds take in turn. `Reshard`, `Queue` and `Lasting` must be asked for.
     pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,
@@ -83,16 +85,21 @@ impl Aim {
             Self::Releases => "releases",
             Self::Reshard => "reshard",
             Self::Queue => "queue",
+            Self::Lasting => "lasting",
         }
     }
 
     /// The aim of that name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain([Self::Reshard, Self::Queue]).find(|aim| aim.name() == name)
+        Self::ALL
+            .into_iter()
+            .chain([Self::Reshard, Self::Queue, Self::Lasting])
+            .find(|aim| aim.name() == name)
     }
 
     /// Aims a run.
     pub fn apply(self, params: &mut Params) {
+        let is_together = params.together;
         // Members apart from workers, so that what stops a worker stops no metadata.
         (params.metas, params.workers, params.together) = (3, 3, false);
         // The shortest lease that goes with quick elections, or a little more.
@@ -192,6 +199,17 @@ impl Aim {
                     params.kinds.extend([Kind::Crash, Kind::Hold, Kind::PointStall, Kind::Drain, Kind::Move]);
                 }
                 (params.points, params.at_once) = (vec![Point::BeforeSave], 2);
+            }
+            Self::Lasting => {
+                // G14 is stated for the default times, and for clocks at the true rate.
+                (params.quick, params.ttl_ms, params.skewed) = (false, 4_000, false);
+                params.metas = if params.seed.is_multiple_of(7) { 5 } else { 3 };
+                (params.workers, params.together) = ([3, 4, 5][(params.seed % 3) as usize], is_together);
+                params.kinds = vec![Kind::LastingCut; 4];
+                params.kinds.extend(Kind::LASTING.into_iter().filter(|kind| *kind != Kind::Flap));
+                (params.faults, params.step_ms, params.split) = (Duration::from_secs(36), 7, false);
+                params.clients =
+                    vec![(Workload::Counter, 2), (Workload::Register, 1), (Workload::Account, 1)];
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::{
     aim::Aim,
+    canary,
     cluster::{Shared, Stage},
     params::{Params, Part},
     process::{AGAIN, Outcome},
@@ -64,6 +65,17 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
             }
             shared.done.lock().stopped += 1;
         });
+    }
+    if params.aim == Some(Aim::Lasting) {
+        for (worker, way) in ways.iter().enumerate() {
+            tokio::spawn(canary::demand(
+                worker,
+                way.clone(),
+                shared.demand.clone(),
+                recorder.clone(),
+                stopped.clone(),
+            ));
+        }
     }
     if params.players {
         let players = Players {

@@ -12,7 +12,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::{
+    aim::Aim,
     callers::{self, Replacement},
+    canary::Demand,
     params::{Params, WALL_SPREAD_MS},
     process::{self, Order, Outcome, Probe},
     world::{Gated, Machine},
@@ -46,6 +48,7 @@ pub struct Shared {
     /// The latest one that the operator was asked for.
     pub replacement: watch::Sender<Option<Replacement>>,
     pub done: Mutex<Done>,
+    pub demand: Arc<Mutex<Demand>>,
 }
 
 /// What was seen of a node at the last look.
@@ -132,6 +135,12 @@ impl NodeHost {
         directory.is_some_and(|d| d.valid_session().is_some())
     }
 
+    /// Whether a load balancer would send it calls.
+    fn serves(&self) -> bool {
+        let directory = self.probe.lock().directory.upgrade();
+        directory.is_some_and(|d| d.valid_session().is_some() && !d.is_set_aside())
+    }
+
     /// Whether it leads the metadata group.
     pub fn leads(&self) -> bool {
         let member = self.probe.lock().member.upgrade();
@@ -161,6 +170,7 @@ impl Cluster {
             cluster_id: watch::Sender::default(),
             replacement: watch::Sender::default(),
             done: Mutex::default(),
+            demand: Arc::default(),
         });
         let (mut nodes, dice) = (Vec::new(), params.dice(1));
         for (number, (name, member, worker)) in params.nodes().into_iter().enumerate() {
@@ -227,6 +237,10 @@ impl Cluster {
     /// Looks at what every node thinks of sessions.
     pub fn observe(&mut self, broken: &mut Vec<String>) {
         self.nodes.iter_mut().for_each(|host| host.observe(&self.shared.leases, broken));
+        if self.shared.params.aim == Some(Aim::Lasting) {
+            let workers = self.nodes.iter().filter(|host| host.worker);
+            self.shared.demand.lock().ready = workers.map(NodeHost::serves).collect();
+        }
     }
 
     /// Whether all members stand at the same entry under one leader, with nothing left of ended sessions; if

@@ -2,12 +2,13 @@
 //! that is not drawn from it. Runs one seed and prints its outcome as one line of JSON.
 //!
 //! - `params`: what a seed decides; `aim`: runs aimed at one rule. - `world`: what a simulated machine gives a node.
-//! - `cluster`: the machines; `process` and `callers`: what runs on them.
+//! - `cluster`: the machines; `process`, `callers` and `canary`: what runs on them.
 //! - `nemesis`: what goes wrong, and whether it hurt.
 //! - `run`: the loop over simulated time. - `trace`: whether two runs were the same.
 
 mod aim;
 mod callers;
+mod canary;
 mod cluster;
 mod nemesis;
 mod params;

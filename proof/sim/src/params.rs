@@ -122,6 +122,14 @@ impl Params {
     /// What `seed` decides. With `only`, faults of no other kind; with `aim`, what that decides.
     pub fn of(seed: u64, only: Option<Kind>, aim: Option<Aim>) -> Self {
         let mut params = Self::drawn(seed, only);
+        if let Some(kind) = only.filter(|kind| Kind::LASTING.contains(kind)) {
+            Aim::Lasting.apply(&mut params);
+            params.kinds = vec![kind];
+            if kind == Kind::Flap {
+                params.gap_ms = [3_000, 15_000, 60_000, 240_000][(seed % 4) as usize];
+                (params.faults, params.pause_ms) = (CALM + Duration::from_secs(600), 2_000);
+            }
+        }
         // Every fifth seed takes the next aim, so that campaigns see the sharpest runs too.
         let in_turn = Aim::ALL[(seed / 5 % Aim::ALL.len() as u64) as usize];
         if let Some(aim) = aim.or((only.is_none() && seed.is_multiple_of(5)).then_some(in_turn)) {

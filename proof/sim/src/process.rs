@@ -18,6 +18,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::{
+    aim::Aim,
+    canary::{Leased, Sharded},
     cluster::{Shared, Stage},
     world::Machine,
 };
@@ -59,12 +61,19 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
     let (linger, stage) = (Duration::from_millis(shared.params.linger_ms), shared.stage.subscribe());
     let lingers = move || if *stage.borrow() == Stage::Faults { linger } else { Duration::ZERO };
     let host = Host::simulated(STARTS.fetch_add(1, Ordering::Relaxed), Some(shared.leases.clone()), lingers);
-    let mut builder = install(Node::builder().config(config), &host);
+    let (mut builder, is_lasting) = (Node::builder().config(config), shared.params.aim == Some(Aim::Lasting));
+    // A node hosts the grains that it is given, whatever its role. G14 counts hosts, so there only workers get any.
+    if roles.1 || !is_lasting {
+        builder = install(builder, &host);
+    }
     if shared.params.has_reminders() {
         builder = builder.reminders();
     }
     if shared.params.bank {
         builder = Bank::install(builder, shared.true_time());
+    }
+    if roles.1 && is_lasting {
+        builder = builder.grain::<Leased>().grain::<Sharded>();
     }
     if shared.params.is_rush() {
         builder = Bank::prepare_rush(builder, &machine.world(), shared.params.members());

@@ -50,6 +50,12 @@ impl Probe {
         std::hint::black_box(*self.seen);
         ctx.session().0
     }
+
+    /// Changes the state, so that the call needs the store.
+    #[outside]
+    async fn save(&mut self, _ctx: &Ctx<Self>, padding: String) {
+        *self.seen += padding.len() as u64;
+    }
 }
 
 /// Who answered last for each grain, and when.
@@ -133,6 +139,12 @@ impl Prober {
     pub fn hosted(&self, session: u64) -> usize {
         self.seen.lock().answers.values().filter(|a| a.session == session).count()
     }
+}
+
+/// Makes one grain save its state, by a call that is longer than a packet.
+pub async fn save(client: &Client, grain: u64, deadline: Duration) -> Result<(), String> {
+    let args = probe::SaveArgs { padding: "x".repeat(4_000) };
+    client.call::<probe::Save>(grain, args, deadline).await.map_err(|error| error.to_string())
 }
 
 async fn ask(grain: u64, clients: Vec<Client>, every: Duration, seen: Arc<Mutex<Seen>>) {

@@ -66,7 +66,15 @@ const WARM: Duration = Duration::from_secs(30);
 pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
     let seed = options.seed.unwrap_or_else(fresh_seed);
     let dir = folder(&options.dir, seed)?;
-    let equipment = Equipment::look(&dir, &room, options.seconds);
+    let wants_database = options.only.as_deref() == Some(Kind::NoDatabase.name());
+    let server = wants_database.then(millet_test_postgres::Server::start).flatten();
+    let equipment = match &server {
+        Some(server) => Equipment {
+            cuttable_database: Some(server.address().parse()?),
+            ..Equipment::none(Some(server.url().into()))
+        },
+        None => Equipment::look(&dir, &room, options.seconds),
+    };
     let (kinds, skipped) = choose(options.only.as_deref(), &equipment)?;
     let forbidden: Vec<_> = skipped.iter().filter(|s| s.is_forbidden()).map(|s| s.fault).collect();
     ensure!(
@@ -190,7 +198,7 @@ fn choose(only: Option<&str>, equipment: &Equipment) -> Result<(Vec<Kind>, Vec<S
         let names: Vec<_> = Kind::all().map(Kind::name).collect();
         bail!("no fault {name:?}; faults are {}", names.join(", "));
     }
-    let wanted = Kind::all().filter(|k| only.map_or(*k != Kind::Reshard, |name| k.name() == name));
+    let wanted = Kind::all().filter(|k| only.map_or(!k.is_on_request(), |name| k.name() == name));
     let (mut kinds, mut skipped) = (Vec::new(), Vec::new());
     for kind in wanted {
         match kind.need(equipment) {

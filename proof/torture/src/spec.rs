@@ -94,6 +94,8 @@ pub struct Stats {
     pub session: u64,
     /// Whether that session is valid.
     pub valid: bool,
+    /// Whether it has given up its grains because links fail.
+    pub is_set_aside: bool,
     /// How many activations are alive on the node.
     pub activations: u64,
     /// Outputs that an ended or frozen session held back.

@@ -144,6 +144,7 @@ const SIMULATION: &[Step] = &[
     step("seeds", "cargo test --workspace --test same_seed"),
     // A control of the bank, which ends with its seed and all rules on.
     step("sim", "cargo xtask sim --as-tests --jobs 1 --controls --only Gate"),
+    step("lasting", "cargo xtask sim --as-tests --jobs 1 --controls --only N4"),
 ];
 
 const FAULTS: &[Step] = &[
@@ -186,6 +187,8 @@ const LONG: &[Step] = &[
     long_of(SIM, "many-reshards", "cargo xtask sim --seeds 1..21 --aim reshard"),
     long_of(SIM, "bank-reshards", "cargo xtask sim --seeds 1..11 --aim reshard --bank"),
     long_of(SIM, "many-rushes", "cargo xtask sim --seeds 1..21 --aim queue"),
+    long_of(SIM, "many-cuts", "cargo xtask sim --seeds 1..201 --aim lasting"),
+    long_of(SIM, "flaps", "cargo xtask sim --seeds 1..5 --only flap"),
     // A seed is 25 programs.
     long_of(
         PROGRAMS,
@@ -212,6 +215,14 @@ const LONG: &[Step] = &[
                 grep "VIOLATED:.* ${control#*:} " || { echo "MISSED $control"; exit 1; }
         done"#,
     ),
+    // These rules of the network have no control in the simulator. Each names a test that must fail without it.
+    long(
+        "network-controls",
+        r#"for control in N3:n3_a_node_that_stalls N4Stop:n4_a_node_that_keeps N6:n6_a_client_stays; do
+            MILLET_RULE_OFF=${control%:*} cargo test --workspace --lib ${control#*:} 2>&1 |
+                grep "::${control#*:}.* FAILED" || { echo "MISSED $control"; exit 1; }
+        done"#,
+    ),
     long("tools", "cargo test --benches -p millet-workload -p millet-torture"),
     long_of(TORTURE, "all-torture-controls", "cargo xtask torture --controls"),
     long_of(TORTURE, "torture-player-controls", "cargo xtask torture --controls --players"),
@@ -220,6 +231,13 @@ const LONG: &[Step] = &[
     long_of(TORTURE, "torture-rush", "cargo xtask torture --seconds 60 --rush --only clock_jump"),
     long_of(TORTURE, "torture-rush-controls", "cargo xtask torture --controls --rush"),
     long_of(TORTURE, "torture-reshard", "cargo xtask torture --seconds 60 --bank --only reshard"),
+    long_of(
+        TORTURE,
+        "torture-lasting",
+        "for kind in lasting_cut firewall closed_port large_packets silence no_database; do
+            cargo xtask torture --seconds 45 --only $kind || exit 1
+        done",
+    ),
     long_of(TORTURE, "torture-live", "cargo xtask torture --live --seconds 600 --receipts 1000"),
     long_of(TORTURE, "whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
     long_of(BAD_DEPLOY, "whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),

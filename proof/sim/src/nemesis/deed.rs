@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 use millet_core::{control::Point, world::Entropy as _};
 use millet_testkit::Cut;
 
-use super::{Active, Kind, Nemesis};
+use super::{Active, Kind, Nemesis, standing::Lasting};
 use crate::{
     aim::Aim,
     cluster::{Cluster, NodeHost},
@@ -35,6 +35,8 @@ pub(super) enum Deed {
     Slow(usize, u64),
     /// A disk that fails.
     Failing(usize),
+    /// Links are filtered.
+    Lasting(Lasting),
 }
 
 impl Deed {
@@ -71,6 +73,7 @@ impl Deed {
     pub(super) fn end(self, cluster: &mut Cluster, sim: &mut turmoil::Sim<'_>) -> bool {
         match self {
             Self::Done(effect) => effect,
+            Self::Lasting(lasting) => lasting.end(cluster),
             Self::Held(links, before) => {
                 for (a, b) in &links {
                     sim.release(ip(cluster, *a), ip(cluster, *b));
@@ -146,12 +149,12 @@ fn sent(cluster: &Cluster, links: &[(usize, usize)]) -> u64 {
 
 /// What a fault begins with: whom it hits, what it takes, how long it lasts.
 pub(super) struct Begun {
-    target: String,
-    session: Option<u64>,
-    takes: Vec<(usize, usize)>,
-    time: Duration,
-    deed: Deed,
-    took_effect: bool,
+    pub(super) target: String,
+    pub(super) session: Option<u64>,
+    pub(super) takes: Vec<(usize, usize)>,
+    pub(super) time: Duration,
+    pub(super) deed: Deed,
+    pub(super) took_effect: bool,
 }
 
 impl Nemesis {
@@ -183,6 +186,12 @@ impl Nemesis {
             Kind::FailingDisk => self.failing_disk(cluster),
             Kind::ClockRate => self.clock_rate(cluster),
             Kind::WallJump => self.wall_jump(cluster),
+            Kind::LastingCut
+            | Kind::Firewall
+            | Kind::ClosedPort
+            | Kind::LargePackets
+            | Kind::Silence
+            | Kind::Flap => self.lasting(kind, now, cluster),
         };
         let Some(begun) = begun else { return };
         let Begun { target, session, takes, time, deed, took_effect } = begun;
@@ -194,11 +203,11 @@ impl Nemesis {
     }
 
     /// A number of a list.
-    fn pick(&self, of: usize) -> usize {
+    pub(super) fn pick(&self, of: usize) -> usize {
         usize::try_from(self.dice.below(of.max(1) as u64)).unwrap_or(0)
     }
 
-    fn ms(&self, from: u64, to: u64) -> Duration {
+    pub(super) fn ms(&self, from: u64, to: u64) -> Duration {
         Duration::from_millis(from + self.dice.below(to.saturating_sub(from).max(1)))
     }
 

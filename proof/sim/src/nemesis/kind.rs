@@ -41,6 +41,18 @@ pub enum Kind {
     WallJump,
     /// The accounts get another number of shards.
     Reshard,
+    /// Some links of a minority of the nodes stay cut, in one direction or both.
+    LastingCut,
+    /// Nobody can dial one node. The connections that it dials work.
+    Firewall,
+    /// One node refuses new connections, while its old ones live.
+    ClosedPort,
+    /// Large packets to and from one node are lost.
+    LargePackets,
+    /// All open connections between nodes go silent. New ones work.
+    Silence,
+    /// The link between two workers fails again and again, for ten minutes.
+    Flap,
 }
 
 impl Kind {
@@ -66,6 +78,10 @@ impl Kind {
         Self::Replace,
     ];
 
+    /// The kinds under which service is demanded. They come only with their aim, or alone.
+    pub const LASTING: [Self; 6] =
+        [Self::LastingCut, Self::Firewall, Self::ClosedPort, Self::LargePackets, Self::Silence, Self::Flap];
+
     /// As histories name it. The time to the next answer is measured after those that begin with `crash`.
     pub fn name(self) -> &'static str {
         match self {
@@ -88,11 +104,17 @@ impl Kind {
             Self::ClockRate => "clock_rate",
             Self::WallJump => "wall_jump",
             Self::Reshard => "reshard",
+            Self::LastingCut => "lasting_cut",
+            Self::Firewall => "firewall",
+            Self::ClosedPort => "closed_port",
+            Self::LargePackets => "large_packets",
+            Self::Silence => "silence",
+            Self::Flap => "flap",
         }
     }
 
     /// The kind of that name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|k| k.name() == name)
+        Self::ALL.into_iter().chain(Self::LASTING).find(|k| k.name() == name)
     }
 }

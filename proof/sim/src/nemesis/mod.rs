@@ -1,11 +1,13 @@
 //! What goes wrong in a run, and whether it did what it is for: a fault counts only when it took effect.
 //!
-//! `kind` names the kinds, `deed` begins and ends one fault, `operator` begins what operators do; here
-//! is when which happens.
+//! `kind` names the kinds, `deed` begins and ends one fault, `operator` begins what operators do, `lasting`
+//! begins the faults that last, `standing` judges them; here is when which happens.
 
 mod deed;
 mod kind;
+mod lasting;
 mod operator;
+mod standing;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -37,7 +39,8 @@ pub struct Nemesis {
     /// Machines and links that a fault has already.
     taken: BTreeSet<(usize, usize)>,
     recorder: Arc<Recorder>,
-    /// Processes that ended by themselves without a reason that was given to them, or did not when told to.
+    /// Processes that ended by themselves without a reason that was given to them, or did not when told to. Also
+    /// the service that a lasting fault has broken.
     pub surprises: Vec<String>,
 }
 
@@ -153,6 +156,10 @@ impl Nemesis {
     fn end(&mut self, active: Active, cluster: &mut Cluster, sim: &mut turmoil::Sim<'_>) {
         let Active { mut fault, deed, takes, .. } = active;
         takes.iter().for_each(|t| _ = self.taken.remove(t));
+        if let Deed::Lasting(lasting) = &deed {
+            self.surprises
+                .extend(lasting.judge(cluster).map(|broken| format!("{broken} ({})", fault.target)));
+        }
         fault.took_effect |= deed.end(cluster, sim);
         if self.params.orderly && !fault.took_effect && fault.kind == Kind::Leave.name() {
             self.surprises.push(format!("{} did not leave in time, though nothing was wrong", fault.target));

@@ -22,7 +22,7 @@ use millet_testkit::{SeededEntropy, SimDisk};
 use parking_lot::Mutex;
 
 pub use clock::{SimClock, set_now, sim_ns};
-pub use net::{Conns, SimNet};
+pub use net::{Conns, Filter, SimNet};
 pub use stall::{Arm, running, watch_points};
 pub use tasks::{Gated, SimTasks};
 

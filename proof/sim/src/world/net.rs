@@ -1,4 +1,4 @@
-//! A machine's sockets, over turmoil's: they stand still while the machine does, can be reset from
+//! A machine's sockets, over turmoil's: they stand still while the machine does, can be reset or filtered from
 //! outside, and write every byte that leaves into the trace.
 
 use std::{
@@ -9,9 +9,10 @@ use std::{
     pin::Pin,
     sync::{
         Arc, Weak,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::{Context, Poll, Waker, ready},
+    time::Duration,
 };
 
 use millet::world::{Listener, Net, Stream};
@@ -22,24 +23,60 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use super::Machine;
 
+/// The longest write that [`Filter::Large`] lets through.
+const PACKET: usize = 1_400;
+
+/// What a lasting fault does to the traffic from one machine to another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Filter {
+    /// The connections that this machine has dialled are silent, and new dials hang.
+    Dials,
+    /// Nothing arrives that this machine sends, and new dials hang.
+    Bytes,
+    /// New dials hang. Open connections work.
+    Hangs,
+    /// New dials are refused. Open connections work.
+    Refuses,
+    /// A write that is longer than a packet is lost, and so is all that follows it on its connection.
+    Large,
+    /// The open connections are silent. New ones work.
+    Forgets,
+}
+
 /// The open connections of a machine.
 #[derive(Default)]
 pub struct Conns {
     open: Mutex<Vec<Weak<Conn>>>,
     /// Writes so far, by peer.
     written: Mutex<BTreeMap<IpAddr, u64>>,
+    filters: Mutex<BTreeMap<IpAddr, Filter>>,
+    /// Writes and dials that filters have stopped.
+    stopped: AtomicU64,
 }
 
 /// One end of a connection.
 struct Conn {
     peer: IpAddr,
+    is_dialled: bool,
     broken: AtomicBool,
+    /// What it writes is lost.
+    is_mute: AtomicBool,
+    /// Nothing arrives.
+    is_deaf: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
 }
 
+impl Conn {
+    fn reset(&self) {
+        self.broken.store(true, Ordering::Relaxed);
+        self.waiting.lock().drain(..).for_each(Waker::wake);
+    }
+}
+
 impl Conns {
-    fn open(&self, peer: IpAddr) -> Arc<Conn> {
-        let conn = Arc::new(Conn { peer, broken: AtomicBool::new(false), waiting: Mutex::default() });
+    fn open(&self, peer: IpAddr, is_dialled: bool) -> Arc<Conn> {
+        let [broken, is_mute, is_deaf] = [false; 3].map(AtomicBool::new);
+        let conn = Arc::new(Conn { peer, is_dialled, broken, is_mute, is_deaf, waiting: Mutex::default() });
         let mut all = self.open.lock();
         all.retain(|c| c.strong_count() > 0);
         all.push(Arc::downgrade(&conn));
@@ -53,13 +90,67 @@ impl Conns {
 
     /// Resets every connection with a machine; how many there were.
     pub fn reset(&self, peer: IpAddr) -> usize {
-        let mut reset = 0;
-        for conn in self.open.lock().iter().filter_map(Weak::upgrade).filter(|c| c.peer == peer) {
-            conn.broken.store(true, Ordering::Relaxed);
-            conn.waiting.lock().drain(..).for_each(Waker::wake);
-            reset += 1;
+        self.with(peer).iter().inspect(|conn| conn.reset()).count()
+    }
+
+    /// Filters what goes to a machine, until [`Conns::lift`].
+    pub fn filter(&self, peer: IpAddr, filter: Filter) {
+        self.filters.lock().insert(peer, filter);
+        for conn in self.with(peer) {
+            let is_silent = filter == Filter::Forgets || (filter == Filter::Dials && conn.is_dialled);
+            conn.is_deaf.fetch_or(is_silent, Ordering::Relaxed);
+            conn.is_mute.fetch_or(is_silent || filter == Filter::Bytes, Ordering::Relaxed);
         }
-        reset
+    }
+
+    /// Ends a filter. What it has lost is never sent again here, so those connections are reset.
+    pub fn lift(&self, peer: IpAddr) {
+        self.filters.lock().remove(&peer);
+        self.with(peer)
+            .iter()
+            .filter(|conn| conn.is_mute.load(Ordering::Relaxed))
+            .for_each(|conn| conn.reset());
+    }
+
+    /// The writes and dials that filters have stopped so far.
+    pub fn stopped_count(&self) -> u64 {
+        self.stopped.load(Ordering::Relaxed)
+    }
+
+    fn with(&self, peer: IpAddr) -> Vec<Arc<Conn>> {
+        self.open.lock().iter().filter_map(Weak::upgrade).filter(|conn| conn.peer == peer).collect()
+    }
+
+    fn filter_of(&self, peer: IpAddr) -> Option<Filter> {
+        self.filters.lock().get(&peer).copied()
+    }
+
+    /// Whether a write of this length is lost.
+    fn swallows(&self, conn: &Conn, length: usize) -> bool {
+        let is_hit = match self.filter_of(conn.peer) {
+            Some(Filter::Large) => length > PACKET,
+            filter => filter == Some(Filter::Bytes),
+        };
+        let is_lost = conn.is_mute.fetch_or(is_hit, Ordering::Relaxed) || is_hit;
+        self.stopped.fetch_add(is_lost.into(), Ordering::Relaxed);
+        is_lost
+    }
+
+    /// Waits until a dial gets through. A lost SYN is repeated every second.
+    async fn let_dial(&self, host: &str) -> io::Result<()> {
+        while !self.filters.lock().is_empty() {
+            match self.filter_of(turmoil::lookup(host)) {
+                None | Some(Filter::Large | Filter::Forgets) => break,
+                Some(filter) => {
+                    self.stopped.fetch_add(1, Ordering::Relaxed);
+                    if filter == Filter::Refuses {
+                        return Err(io::ErrorKind::ConnectionRefused.into());
+                    }
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -77,12 +168,14 @@ impl Net for SimNet {
 
     fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
+            let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
+            self.0.conns.let_dial(host).await?;
             // The machine answers where no process does; turmoil's would be silent.
-            if super::stall::is_down(addr.rsplit_once(':').map_or(addr, |(host, _)| host)) {
+            if super::stall::is_down(host) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             let stream = TcpStream::connect(addr).await?;
-            Ok(Box::new(Socket::new(&self.0, stream)?) as Box<dyn Stream>)
+            Ok(Box::new(Socket::new(&self.0, stream, true)?) as Box<dyn Stream>)
         })
     }
 }
@@ -107,7 +200,7 @@ impl Listener for SimListener {
         let accepted = ready!(Future::poll(next.as_mut(), cx));
         self.next = None;
         let (stream, from) = accepted?;
-        Poll::Ready(Ok((Box::new(Socket::new(&self.machine, stream)?), from)))
+        Poll::Ready(Ok((Box::new(Socket::new(&self.machine, stream, false)?), from)))
     }
 }
 
@@ -119,8 +212,8 @@ struct Socket {
 }
 
 impl Socket {
-    fn new(machine: &Arc<Machine>, stream: TcpStream) -> io::Result<Self> {
-        let conn = machine.conns.open(stream.peer_addr()?.ip());
+    fn new(machine: &Arc<Machine>, stream: TcpStream, is_dialled: bool) -> io::Result<Self> {
+        let conn = machine.conns.open(stream.peer_addr()?.ip(), is_dialled);
         Ok(Self { machine: machine.clone(), conn, stream })
     }
 
@@ -149,7 +242,8 @@ impl AsyncRead for Socket {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         ready!(self.poll_usable(cx))?;
-        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let is_deaf = self.conn.is_deaf.load(Ordering::Relaxed);
+        let polled = if is_deaf { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(cx, buf) };
         if polled.is_pending() {
             self.waits(cx);
         }
@@ -160,6 +254,9 @@ impl AsyncRead for Socket {
 impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_usable(cx))?;
+        if self.machine.conns.swallows(&self.conn, buf.len()) {
+            return Poll::Ready(Ok(buf.len()));
+        }
         let polled = Pin::new(&mut self.stream).poll_write(cx, buf);
         match &polled {
             Poll::Ready(Ok(n)) => {

@@ -25,6 +25,8 @@ pub const WORKERS: Range<usize> = 3..6;
 pub const NODES: usize = WORKERS.end;
 /// The position of the clients, as an end of links.
 pub const CLIENTS: usize = NODES;
+/// The position of the database, in a run that cuts workers from it.
+pub const DATABASE: usize = CLIENTS + 1;
 
 /// Members take these in turn, unless the environment names one for all.
 const ENGINES: [&str; 2] = ["redb", "sled"];
@@ -42,18 +44,27 @@ pub struct Layout {
     apis: Vec<SocketAddr>,
     admins: Vec<SocketAddr>,
     gateways: Vec<SocketAddr>,
+    database: Option<SocketAddr>,
 }
 
 impl Layout {
-    /// `apart`: every node in a network namespace of its own; else free ports on loopback.
-    pub fn new(apart: bool) -> Result<Self> {
+    /// `apart`: every node in a network namespace of its own; else free ports on loopback. Workers reach a
+    /// `database` through proxies.
+    pub fn new(apart: bool, database: Option<SocketAddr>) -> Result<Self> {
         let at = |port| -> Result<Vec<SocketAddr>> {
             if apart {
                 return Ok((0..NODES).map(|i| (netns::own(i), port).into()).collect());
             }
             free_addresses(NODES).iter().map(|address| Ok(address.parse()?)).collect()
         };
-        Ok(Self { apart, peers: at(PEER)?, apis: at(API)?, admins: at(ADMIN)?, gateways: at(GATEWAY)? })
+        Ok(Self {
+            apart,
+            peers: at(PEER)?,
+            apis: at(API)?,
+            admins: at(ADMIN)?,
+            gateways: at(GATEWAY)?,
+            database,
+        })
     }
 
     /// One proxy for each directed pair of nodes, and two from the clients to each worker.
@@ -69,6 +80,7 @@ impl Layout {
         routes.extend(
             WORKERS.map(|to| Route { is_gateway: true, ..self.route(CLIENTS, to, self.gateways[to]) }),
         );
+        routes.extend(WORKERS.filter_map(|from| Some(self.route(from, DATABASE, self.database?))));
         routes
     }
 
@@ -94,7 +106,9 @@ impl Layout {
     pub fn spec(&self, i: usize, dir: &Path, links: &Links, hosts: Hosts) -> NodeSpec {
         let routes: BTreeMap<_, _> = (0..NODES)
             .filter(|to| *to != i)
-            .map(|to| (self.peers[to].to_string(), links.at((i, to)).to_string()))
+            .map(|to| (self.peers[to], to))
+            .chain(self.database.filter(|_| WORKERS.contains(&i)).map(|database| (database, DATABASE)))
+            .map(|(address, to)| (address.to_string(), links.at((i, to)).to_string()))
             .collect();
         let member = MEMBERS.contains(&i);
         let folder = dir.join(name(i));

@@ -21,7 +21,7 @@ use millet::config::DatabaseUrl;
 use millet::world::{Dial, Tasks};
 use millet_raft_meta::client::ClientOptions;
 
-pub use layout::{CLIENTS, Layout, MEMBERS, NODES, WORKERS};
+pub use layout::{CLIENTS, DATABASE, Layout, MEMBERS, NODES, WORKERS};
 pub use process::{Ending, Heard, Process};
 
 use crate::{
@@ -56,6 +56,8 @@ pub struct Equipment {
     pub clocks: Need<PathBuf>,
     /// Where grain state is kept, if not by the members.
     pub database: Option<DatabaseUrl>,
+    /// The address of that database, if workers can be cut from it.
+    pub cuttable_database: Option<std::net::SocketAddr>,
 }
 
 impl Equipment {
@@ -63,13 +65,27 @@ impl Equipment {
     pub fn look(dir: &Path, room: &Need<()>, seconds: u64) -> Self {
         let netns = room.clone().and_then(|()| crate::host::find("nft").map(drop));
         let images = room.clone().and_then(|()| Image::can()).map(|()| Image::bytes_for(seconds));
-        Self { netns, images, shim: shim::build(dir), clocks: clocks::library(), database: None }
+        Self {
+            netns,
+            images,
+            shim: shim::build(dir),
+            clocks: clocks::library(),
+            database: None,
+            cuttable_database: None,
+        }
     }
 
     /// For a run that only kills and pauses processes.
     pub fn none(database: Option<DatabaseUrl>) -> Self {
         let why = || "a run of the torture".to_owned();
-        Self { netns: Err(why()), images: Err(why()), shim: Err(why()), clocks: Err(why()), database }
+        Self {
+            netns: Err(why()),
+            images: Err(why()),
+            shim: Err(why()),
+            clocks: Err(why()),
+            database,
+            cuttable_database: None,
+        }
     }
 }
 
@@ -95,8 +111,9 @@ impl Cluster {
         if apart {
             netns::make(NODES)?;
         }
-        let layout = Layout::new(apart)?;
+        let layout = Layout::new(apart, equipment.cuttable_database)?;
         let links = Links::start(layout.routes()).await.context("starting the proxies")?;
+        equipment.cuttable_database.inspect(|_| links.set_up(DATABASE, true));
         let mut images = Vec::new();
         if let Ok(bytes) = equipment.images {
             for i in MEMBERS {
@@ -258,7 +275,11 @@ pub async fn within(limit: Duration, mut cond: impl FnMut() -> bool) -> bool {
 
 /// A node's name, for people and files.
 pub fn name(i: usize) -> String {
-    if i < MEMBERS.end { format!("m{}", i + 1) } else { format!("w{}", i - MEMBERS.end + 1) }
+    match i {
+        DATABASE => "database".into(),
+        _ if i < MEMBERS.end => format!("m{}", i + 1),
+        _ => format!("w{}", i - MEMBERS.end + 1),
+    }
 }
 
 /// A cluster that several tasks share.

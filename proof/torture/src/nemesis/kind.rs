@@ -55,6 +55,18 @@ pub enum Kind {
     ClockJump,
     /// The accounts get other numbers of shards, while an owner is cut off and a node is killed. Only with `--only`.
     Reshard,
+    /// Some links of one node stay cut, in one direction or both. This kind and the next five come only with `--only`.
+    LastingCut,
+    /// Nobody can dial one node. The connections that it dials work.
+    Firewall,
+    /// One node refuses new connections, while its old ones live.
+    ClosedPort,
+    /// Large packets to and from one node are lost.
+    LargePackets,
+    /// All open connections between nodes go silent. New ones work.
+    Silence,
+    /// One worker cannot reach PostgreSQL.
+    NoDatabase,
 }
 
 /// What a fault must have for itself: faults that share none of these may overlap.
@@ -88,7 +100,7 @@ pub enum Series {
 use Series::{Members, Mild, Workers};
 
 /// Kind, name, weight, ground, series. Weights: how often real clusters see the like.
-const TABLE: [(Kind, &str, u64, Ground, Series); 22] = [
+const TABLE: [(Kind, &str, u64, Ground, Series); 28] = [
     // Alone, so that what is measured is this crash.
     (Kind::KillWorker, "kill_worker", 15, ALONE, Workers),
     (Kind::PauseWorker, "pause_worker", 15, WORKERS, Workers),
@@ -109,6 +121,12 @@ const TABLE: [(Kind, &str, u64, Ground, Series); 22] = [
     (Kind::KillAll, "kill_all", 1, BOTH, Members),
     (Kind::PowerCut, "power_cut", 3, BOTH, Members),
     (Kind::Reshard, "reshard", 3, BOTH, Members),
+    (Kind::LastingCut, "lasting_cut", 3, ALONE, Members),
+    (Kind::Firewall, "firewall", 3, ALONE, Members),
+    (Kind::ClosedPort, "closed_port", 3, ALONE, Members),
+    (Kind::LargePackets, "large_packets", 3, ALONE, Members),
+    (Kind::Silence, "silence", 3, ALONE, Members),
+    (Kind::NoDatabase, "no_database", 3, ALONE, Members),
     (Kind::ResetLinks, "reset_links", 5, MILD, Mild),
     (Kind::SlowLink, "slow_link", 5, MILD, Mild),
     (Kind::ClockJump, "clock_jump", 3, MILD, Mild),
@@ -132,6 +150,12 @@ impl Kind {
     /// Finds a kind by its name.
     pub fn named(name: &str) -> Option<Self> {
         TABLE.iter().find(|row| row.1 == name).map(|row| row.0)
+    }
+
+    /// Whether a run has it only when it is asked for. The lasting faults take half a minute each.
+    pub fn is_on_request(self) -> bool {
+        use Kind::{ClosedPort, Firewall, LargePackets, LastingCut, NoDatabase, Reshard, Silence};
+        matches!(self, Reshard | LastingCut | Firewall | ClosedPort | LargePackets | Silence | NoDatabase)
     }
 
     /// What it must have for itself.
@@ -161,9 +185,15 @@ impl Kind {
             | Self::KillAll
             | Self::ReplaceMember
             | Self::Reshard
+            | Self::LastingCut
+            | Self::Firewall
+            | Self::ClosedPort
+            | Self::LargePackets
+            | Self::Silence
             | Self::ResetLinks
             | Self::SlowLink => Ok(()),
             Self::PacketDrop | Self::PacketReset => e.netns.clone(),
+            Self::NoDatabase => e.cuttable_database.map(drop).ok_or_else(|| "PostgreSQL".into()),
             Self::SyncError => of(&e.shim),
             Self::DiskFull => e.images.clone().map(drop).or_else(|_| of(&e.shim)),
             Self::PowerCut => e.images.clone().map(drop),

@@ -2,11 +2,12 @@
 //! what each did. A fault that changed nothing is recorded as such: it proves nothing.
 //!
 //! - `kind`: the table of faults and their order.
-//! - `processes`, `network`, `disks`, `clocks`, `shards`: the faults.
+//! - `processes`, `network`, `lasting`, `disks`, `clocks`, `shards`: the faults.
 
 mod clocks;
 mod disks;
 mod kind;
+mod lasting;
 mod network;
 mod processes;
 mod shards;
@@ -188,6 +189,12 @@ async fn strike(stage: &Stage, kind: Kind, entropy: &SeededEntropy) -> Result<Ef
         Kind::ClockJump => clocks::jump(stage, entropy).await,
         Kind::ClockRate => clocks::rate(stage, entropy).await,
         Kind::Reshard => shards::reshard(stage, entropy).await,
+        Kind::LastingCut
+        | Kind::Firewall
+        | Kind::ClosedPort
+        | Kind::LargePackets
+        | Kind::Silence
+        | Kind::NoDatabase => lasting::stand(stage, kind, entropy).await,
         Kind::ReplaceMember => disks::replace_member(stage, entropy).await,
     }
 }

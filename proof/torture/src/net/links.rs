@@ -113,10 +113,12 @@ impl Links {
         (flow.carried(), flow.held())
     }
 
-    /// Ends every condition but the count of resets.
+    /// Ends every condition but the counts of resets and silences.
     pub fn heal(&self) {
         for way in self.ways.values() {
-            way.condition.send_modify(|c| *c = Condition { resets: c.resets, ..Condition::default() });
+            way.condition.send_modify(|c| {
+                *c = Condition { resets: c.resets, silences: c.silences, ..Condition::default() }
+            });
         }
     }
 }
@@ -204,11 +206,24 @@ impl Drop for Abrupt {
 }
 
 async fn carry(mut inner: Abrupt, route: Route, there: End, back: End) -> io::Result<()> {
+    let mut link = there.0.clone();
+    let born = *link.borrow_and_update();
+    if born.refuses {
+        return Err(io::ErrorKind::ConnectionReset.into());
+    }
     let mut outer = Abrupt::new(connect(&route).await?)?;
     let ((mut ri, mut wi), (mut ro, mut wo)) = (inner.stream.split(), outer.stream.split());
     let (t, b) = (pipe(&mut ri, &mut wo, there.0, there.1), pipe(&mut ro, &mut wi, back.0, back.1));
     // The first error resets both ways; an orderly end of one leaves the other open.
-    tokio::try_join!(t, b)?;
+    let carried = tokio::select! {
+        biased;
+        _ = link.wait_for(|c| c.blocks_dials || c.silences != born.silences) => None,
+        carried = async { tokio::try_join!(t, b) } => Some(carried),
+    };
+    if carried.transpose()?.is_none() {
+        drop(link.wait_for(|c| c.resets != born.resets).await);
+        return Err(io::ErrorKind::ConnectionReset.into());
+    }
     (inner.ended, outer.ended) = (true, true);
     Ok(())
 }

@@ -10,4 +10,5 @@ mod pipe;
 mod routes;
 
 pub use links::{Links, Route};
+pub use pipe::Condition;
 pub use routes::Routed;

@@ -28,10 +28,20 @@ pub struct Condition {
     pub lost_per_mille: u64,
     /// Counts resets: when it rises, connections of the link end with RST.
     pub resets: u64,
+    /// When it rises, the open connections that were dialled this way go silent until they are reset.
+    pub silences: u64,
+    /// Connections that are dialled this way are silent, old and new.
+    pub blocks_dials: bool,
+    /// New connections that are dialled this way are reset at once.
+    pub refuses: bool,
+    /// A piece that is longer than a packet waits, and all that follows it.
+    pub loses_large: bool,
 }
 
 /// What a lost segment costs: Linux's shortest retransmission timeout.
 const RETRANSMIT: Duration = Duration::from_millis(200);
+/// The longest piece that a link which loses large packets lets through.
+const PACKET: usize = 1_400;
 /// Read at once; a slow link's pieces.
 const PIECE: usize = 16 * 1024;
 
@@ -69,7 +79,7 @@ pub async fn pipe(
             return writer.shutdown().await;
         }
         count += 1;
-        until_open(&mut link, born, || _ = flow.held.fetch_add(n as u64, Ordering::Relaxed)).await?;
+        until_open(&mut link, born, n, || _ = flow.held.fetch_add(n as u64, Ordering::Relaxed)).await?;
         let wait = lateness(&link.borrow(), n, count);
         if !wait.is_zero() {
             let late = async {
@@ -77,7 +87,7 @@ pub async fn pipe(
                 Ok(())
             };
             unless_reset(&mut link, born, late).await?;
-            until_open(&mut link, born, || ()).await?;
+            until_open(&mut link, born, n, || ()).await?;
         }
         unless_reset(&mut link, born, writer.write_all(&piece[..n])).await?;
         flow.carried.fetch_add(n as u64, Ordering::Relaxed);
@@ -92,15 +102,20 @@ fn lateness(c: &Condition, n: usize, count: u64) -> Duration {
     c.delay + Duration::from_micros(paced) + if lost { RETRANSMIT } else { Duration::ZERO }
 }
 
-/// Waits while the link is cut; says so once.
-async fn until_open(link: &mut watch::Receiver<Condition>, born: u64, held: impl Fn()) -> io::Result<()> {
+/// Waits while the link holds a piece of this length; says so once.
+async fn until_open(
+    link: &mut watch::Receiver<Condition>,
+    born: u64,
+    length: usize,
+    held: impl Fn(),
+) -> io::Result<()> {
     let mut said = false;
     loop {
         let now = *link.borrow_and_update();
         if now.resets != born {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        if !now.cut {
+        if !(now.cut || now.loses_large && length > PACKET) {
             return Ok(());
         }
         if !said {

@@ -125,6 +125,7 @@ fn figures(node: &Node) -> Stats {
     Stats {
         session: session.as_ref().map_or(0, |s| s.id().0),
         valid: node.directory().valid_session().is_some(),
+        is_set_aside: node.directory().is_set_aside(),
         activations: now.activations,
         fenced: now.fenced_outputs,
         leads: now.leads,
