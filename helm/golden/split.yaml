@@ -915,7 +915,7 @@ spec:
             summary: "{{ $value | humanize }} calls a second get no answer from their grain."
             runbook_url: docs/operate/network.md#calls-fail
         - alert: MilletConnectionsGoSilent
-          expr: "round(sum(increase(millet_peer_redials_total{namespace=\"play\",service=\"game-millet-admin\"}[5m]) unless increase(millet_peer_failed_dials_total{namespace=\"play\",service=\"game-millet-admin\"}[5m]) \u003e 0)) \u003e= 3"
+          expr: "round(sum(increase(millet_peer_redials_total{namespace=\"play\",service=\"game-millet-admin\"}[5m]) unless increase(millet_peer_failed_dials_total{namespace=\"play\",service=\"game-millet-admin\"}[5m]) \u003e 0)) \u003e= 3 unless on () min_over_time(millet_peer_reachable{namespace=\"play\",service=\"game-millet-admin\"}[6m]) == 0"
           for: 1m
           labels: { severity: warning, namespace: "play", service: game-millet-admin }
           annotations:

@@ -135,9 +135,9 @@
   says: "{{ $value | humanize }} calls a second get no answer from their grain."
   page: network
   section: calls-fail
-# Connections to a dead machine go silent too, but there new dials fail as well.
+# Connections to a dead machine go silent too, but there new dials fail as well. A failing link has its own alert.
 - alert: MilletConnectionsGoSilent
-  expr: round(sum(increase(millet_peer_redials_total{SEL}[5m]) unless increase(millet_peer_failed_dials_total{SEL}[5m]) > 0)) >= 3
+  expr: round(sum(increase(millet_peer_redials_total{SEL}[5m]) unless increase(millet_peer_failed_dials_total{SEL}[5m]) > 0)) >= 3 unless on () min_over_time(millet_peer_reachable{SEL}[6m]) == 0
   for: 1m
   severity: warning
   says: "About {{ $value }} connections between nodes went silent in 5 minutes, and were replaced."
