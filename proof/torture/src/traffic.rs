@@ -112,7 +112,13 @@ impl Traffic {
         hosts: Hosts,
     ) -> Result<Self> {
         let mut settings = Settings { seed, deadline: DEADLINE, long_rings: true, ..Settings::default() };
-        settings.clients.extend([(Workload::Store, 2), (Workload::Nomad, 2), (Workload::Reminder, 1)]);
+        // The built-in store refuses its clients once the state is in a database.
+        let store_count = if cluster.equipment.database.is_some() { 0 } else { 2 };
+        settings.clients.extend([
+            (Workload::Store, store_count),
+            (Workload::Nomad, 2),
+            (Workload::Reminder, 1),
+        ]);
         let settings = Arc::new(settings);
         let ways: Arc<[Client]> =
             cluster.apis.iter().map(|a| Client::connect([a])).collect::<Result<_, _>>()?;
