@@ -83,7 +83,8 @@ async fn watch(bot: &Bot, view: &str) -> mpsc::Receiver<Value> {
 /// Shows C7.
 #[tokio::test(start_paused = true)]
 async fn c7_a_hidden_value_is_in_no_packet() {
-    let ((world, _), mut config) = (in_process::shared(None), Config::default());
+    // All tasks must run on the paused runtime. Its time would outrun a session keeper on a thread of its own.
+    let ((world, _life), mut config) = (in_process::process(&in_process::shared(None).0), Config::default());
     config.node.roles.push("gateway".into());
     let memory = Memory::start(&world, &config);
     let builder = Node::builder().grain::<Hero>().grain::<Cards>().config(config).sharing(memory);
