@@ -8,7 +8,6 @@ rmSync("dist", { recursive: true, force: true });
 execFileSync(process.execPath, ["node_modules/typescript/bin/tsc"], { stdio: "inherit" });
 cpSync("dist/esm", "dist/cjs", { recursive: true });
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
-cpSync("../../LICENSE", "LICENSE");
 const scripts = [
   ["index", "Millet", "millet"],
   ["views", "MilletViews", "millet-views"],

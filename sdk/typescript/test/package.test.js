@@ -2,7 +2,7 @@
 
 import { equal, ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, join, resolve } from "node:path";
 import { test } from "node:test";
@@ -39,13 +39,17 @@ test("the samples have the current build", () => {
   }
 });
 
-test("generated types fit all three builds, and catch mistakes", () => {
-  // Packed and installed as the manual says, but not built again under the other tests' feet.
-  const npm = (cwd, ...args) => execFileSync("npm", [...args, "--ignore-scripts", "--offline", "--silent"], { cwd });
-  npm(".", "pack", "--pack-destination", scratch);
+test("a copy of the folder builds; generated types fit all three builds, and catch mistakes", () => {
+  // Packed and installed as the manual says: in a copy of this folder, with nothing of the repository around it.
+  const npm = (cwd, ...args) => execFileSync("npm", [...args, "--offline", "--silent"], { cwd });
+  const copy = join(scratch, "copy/of/sdk");
+  cpSync(".", copy, { recursive: true, filter: (path) => !["dist", "node_modules"].includes(path) });
+  symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
+  npm(copy, "pack", "--pack-destination", scratch);
   npm(scratch, "install", "--prefix", ".", "./millet-client-0.1.3.tgz");
   const installed = (file) => readFileSync(join(scratch, "node_modules/@millet/client", file), "utf8");
   for (const file of ["LICENSE", "README.md", ...installed("package.json").match(/\.\/dist\/[^"]+/g)]) ok(installed(file), file);
+  equal(installed("LICENSE"), readFileSync("../../LICENSE", "utf8"));
   writeFileSync(join(scratch, "chat.ts"), execFileSync(program("milletctl"), ["sdk", "typescript", "../../samples/chat/src"]));
   const files = ["usage.mts", "usage.cts"];
   for (const file of files) cpSync("test/usage.ts", join(scratch, file));
