@@ -1,11 +1,6 @@
 //! The handle of one Raft group: propose, read, watch the leadership, stop.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -163,8 +158,8 @@ pub(crate) struct Group {
     opened: LogEnd,
     pub(super) book: AddressBook,
     pub(super) compaction: Arc<Compaction>,
-    /// See [`Group::abstain`].
-    pub(super) abstains: Arc<AtomicBool>,
+    /// See [`Group::abstain`]. Elections are switched under this lock.
+    pub(super) abstains: Arc<Mutex<bool>>,
 }
 
 fn config(options: &GroupOptions) -> io::Result<Config> {
@@ -248,7 +243,7 @@ impl Group {
         let raft = started
             .map_err(|e| io::Error::other(format!("group {} does not start: {e}", options.group.0)))?;
         let leadership = watch_leadership(&core, &raft, member, Arc::clone(&compaction), book.clone());
-        let abstains = Arc::<AtomicBool>::default();
+        let abstains = Arc::<Mutex<bool>>::default();
         // `Group::failed` reports why the group has stopped.
         core.spawn(beat(raft.clone(), options.timing, core.grid, Arc::clone(&abstains)).map(drop));
         core.spawn(Arc::clone(&compaction).cut_regularly(raft.clone()).map(drop));

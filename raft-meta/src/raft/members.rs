@@ -331,7 +331,8 @@ impl Group {
 
     /// A member that abstains stands for no election, and sends no heartbeats if it still leads. It votes as before.
     pub(crate) fn abstain(&self, abstains: bool) {
-        self.abstains.store(abstains, std::sync::atomic::Ordering::Relaxed);
+        let mut is_abstaining = self.abstains.lock();
+        *is_abstaining = abstains;
         self.raft.runtime_config().elect(!abstains);
     }
 }
