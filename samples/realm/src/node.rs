@@ -149,9 +149,6 @@ pub enum Line {
     Stats {
         session: u64,
         activations: u64,
-        fenced: u64,
-        /// Lease rows in the metadata store, from the member that leads.
-        leases: Option<u64>,
         /// The `api` address of the node that leads the metadata, if this node leads.
         leader_api: Option<String>,
     },
@@ -199,8 +196,6 @@ async fn report(stats: Stats, directory: Arc<Directory>, api: String) {
             say(&Line::Stats {
                 session: directory.session().map_or(0, |s| s.id().0),
                 activations: now.activations,
-                fenced: now.fenced_outputs,
-                leases: now.leads.then_some(now.leases),
                 leader_api: now.leads.then(|| api.clone()),
             });
         }

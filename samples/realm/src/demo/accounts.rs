@@ -42,6 +42,8 @@ pub struct Failure {
     pub ingress: usize,
     /// The grain itself said no: an answer, as far as the platform is concerned.
     pub refused: bool,
+    /// It ran out of time, or found a queue full.
+    pub is_slow: bool,
     pub text: String,
 }
 
@@ -77,6 +79,8 @@ pub struct Accounts {
     hosts: HashMap<Target, u64>,
     outage: Option<Outage>,
     pub survivor_errors: u64,
+    /// Those of `survivor_errors` that a slow machine explains.
+    pub timeouts: u64,
     pub samples: Vec<String>,
 }
 
@@ -108,6 +112,7 @@ impl Accounts {
             hosts: HashMap::new(),
             outage: None,
             survivor_errors: 0,
+            timeouts: 0,
             samples: Vec::new(),
         }
     }
@@ -170,6 +175,7 @@ impl Accounts {
         });
         if !excused {
             self.survivor_errors += 1;
+            self.timeouts += u64::from(failure.is_slow);
         }
         if self.samples.len() < if excused { SAMPLES } else { 2 * SAMPLES } {
             let whose = if excused { "victim" } else { "survivor" };
@@ -303,13 +309,14 @@ mod tests {
             partner: None,
             ingress: 1,
             refused: false,
+            is_slow: true,
             text: String::new(),
         };
         a.failed(Target::Player(1), &f);
         assert_eq!(a.survivor_errors, 0);
         f.grain = Some("realm.Player/2".into());
         a.failed(Target::Player(2), &f);
-        assert_eq!(a.survivor_errors, 1);
+        assert_eq!((a.survivor_errors, a.timeouts), (1, 1));
         for (ran, partner, errors) in [(Ran::Unknown, 1, 1), (Ran::No, 1, 2), (Ran::Unknown, 3, 3)] {
             let partner = Some(Target::Player(partner));
             a.failed(Target::Player(2), &Failure { ran, partner, ..f.clone() });

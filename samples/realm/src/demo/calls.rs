@@ -18,6 +18,8 @@ use crate::{gm, pb, rank};
 
 /// Every call's deadline: longer than a failover.
 const DEADLINE: Duration = Duration::from_secs(10);
+/// A call that fails this close to its deadline has timed out, whichever node has noticed it first.
+const NEAR_DEADLINE: Duration = Duration::from_secs(1);
 /// How long a node may take to serve its first call.
 const SERVING: Duration = Duration::from_secs(30);
 
@@ -193,7 +195,7 @@ impl Calls {
             };
             // The node took no call: a load balancer would go to the next one.
             let not_taken = matches!(&error, CallError::Platform(p) if p.grain().is_none() && matches!(p.kind(), ErrorKind::Unavailable { .. }));
-            last = Some(failure(&error, ingress));
+            last = Some(failure(&error, ingress, until));
             if !not_taken {
                 break;
             }
@@ -212,16 +214,28 @@ impl Calls {
     }
 }
 
-fn failure<E: std::fmt::Display>(error: &CallError<E>, ingress: usize) -> Failure {
-    let grain = match error {
-        CallError::App(_) => None,
-        CallError::Platform(p) => p.grain().map(ToString::to_string),
+fn failure<E: std::fmt::Display>(error: &CallError<E>, ingress: usize, until: Instant) -> Failure {
+    let (grain, is_slow) = match error {
+        CallError::App(_) => (None, false),
+        CallError::Platform(p) => {
+            let is_busy =
+                matches!(p.kind(), ErrorKind::DeadlineExceeded { .. } | ErrorKind::Overloaded { .. });
+            (p.grain().map(ToString::to_string), is_busy || Instant::now() + NEAR_DEADLINE >= until)
+        }
     };
     let refused = matches!(error, CallError::App(_));
-    Failure { ran: error.ran(), grain, partner: None, ingress, refused, text: error.to_string() }
+    Failure { ran: error.ran(), grain, partner: None, ingress, refused, is_slow, text: error.to_string() }
 }
 
 /// Stands for "ask again".
 pub fn not_yet() -> Failure {
-    Failure { ran: Ran::No, grain: None, partner: None, ingress: 0, refused: true, text: "not yet".into() }
+    Failure {
+        ran: Ran::No,
+        grain: None,
+        partner: None,
+        ingress: 0,
+        refused: true,
+        is_slow: false,
+        text: "not yet".into(),
+    }
 }

@@ -43,8 +43,6 @@ pub struct Heard {
     /// The node processes, which are not our children where they have launchers.
     processes: Vec<Option<Handle>>,
     pids: Vec<u32>,
-    pub fenced: Vec<u64>,
-    pub leases: u64,
     /// The position of the metadata leader, as the nodes last said.
     pub leader: Option<usize>,
     /// Ends of sessions as nodes applied them: session, boot-clock nanoseconds.
@@ -78,11 +76,9 @@ impl Heard {
                 self.sessions[i].insert(session);
                 self.ready[i] = true;
             }
-            Line::Stats { session, activations, fenced, leases, leader_api } => {
+            Line::Stats { session, activations, leader_api } => {
                 self.sessions[i].insert(session);
                 self.activations[i] = activations;
-                self.fenced[i] = fenced;
-                self.leases = leases.unwrap_or(self.leases);
                 self.leader = leader_api.and_then(|l| apis.iter().position(|a| *a == l)).or(self.leader);
             }
             Line::Database(noticed) => self.database.add(noticed),
@@ -145,7 +141,6 @@ impl Cluster {
                 activations: vec![0; count],
                 processes: (0..count).map(|_| None).collect(),
                 pids: vec![0; count],
-                fenced: vec![0; count],
                 ..Heard::default()
             })),
             started: Instant::now(),

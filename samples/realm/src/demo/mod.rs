@@ -80,7 +80,7 @@ pub struct Options {
     /// Calls a second; without it, 60 % of what a short measurement at the start finds.
     #[arg(long)]
     rate: Option<f64>,
-    /// End with the full report: failed calls, latencies and failover times. A run that fails always does.
+    /// End with the full report: failed calls, latencies and failover times. A run that fails does, unless it was only slow.
     #[arg(long)]
     verbose: bool,
     /// Print the full report, and a JSON object as the last line.

@@ -56,6 +56,7 @@ pub(crate) async fn read_back(bots: &Arc<Bots>) -> Read {
         }
     })
     .await;
+    let unread_players = read.lock().unread;
     // First what is still under way, then what is there.
     for settle in [true, false] {
         let (me, into) = (bots.clone(), read.clone());
@@ -81,7 +82,12 @@ pub(crate) async fn read_back(bots: &Arc<Bots>) -> Read {
         })
         .await;
     }
-    std::mem::take(&mut *read.lock())
+    let mut read = std::mem::take(&mut *read.lock());
+    if read.unread > unread_players {
+        // Gold moves between guilds, so the sum of some of them shows nothing.
+        read.gold_off = 0;
+    }
+    read
 }
 
 async fn patiently<T, R>(ask: impl Fn() -> R) -> Option<T>

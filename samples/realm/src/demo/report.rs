@@ -36,12 +36,32 @@ const SLOW: Duration = Duration::from_secs(1);
 /// Ledgers looked at in a second.
 const CHECKS: u64 = 5;
 
+/// What the columns mean, and their names.
+const HEAD: &str = "
+An action is a call that changes a player. 99% of a second's calls took at most its \"slow\" time.
+An unsure call got no answer, so it may have run. Each second, some players' stored actions are checked.
+
+  sec   calls/s  actions/s    typical       slow  waiting  grains per node       unsure  failed  stored actions";
+
+/// The last column. Only a lost or doubled action breaks the guarantee; a failed call does not.
+fn verdict(whole: u64, broken: u64, database: Noticed) -> String {
+    if database.losses > 0 {
+        "BROKEN: the database has lost commits".into()
+    } else if broken > 0 {
+        format!("BROKEN: {broken} checks found a lost or doubled action")
+    } else if whole == 0 {
+        "not checked yet".into()
+    } else if database.has_failed() {
+        format!("right in {whole} checks; the database has had a fault")
+    } else {
+        format!("right in {whole} checks")
+    }
+}
+
 impl Table {
     /// Prints the head.
     pub fn start(bots: &Arc<Bots>, heard: Arc<Mutex<Heard>>) -> Self {
-        println!(
-            "  sec   calls/s   deeds/s      p50      p99  waiting  grains per node        leases  fenced  unknown  errors  guarantee"
-        );
+        println!("{HEAD}");
         let now = bots.now();
         bots.accounts.lock().turn_second();
         Self {
@@ -77,11 +97,7 @@ impl Table {
         tokio::time::sleep(self.next.saturating_sub(self.bots.now())).await;
         let sec = (self.next - self.begin).as_secs();
         self.next += Duration::from_secs(1);
-        let (t, p50, p99, errors) = {
-            let mut a = self.bots.accounts.lock();
-            let (t, p50, p99) = a.turn_second();
-            (t, p50, p99, a.survivor_errors)
-        };
+        let (t, p50, p99) = self.bots.accounts.lock().turn_second();
         for n in 0..CHECKS {
             let (bots, checked) = (self.bots.clone(), self.checked.clone());
             // Strides through all players, a few a second.
@@ -97,28 +113,18 @@ impl Table {
         let (whole, broken) =
             (self.checked.whole.load(Ordering::Relaxed), self.checked.broken.load(Ordering::Relaxed));
         let h = self.heard.lock();
-        let guarantee = if h.database.losses > 0 {
-            "BROKEN: the database has lost commits".into()
-        } else if broken == 0 && h.database.has_failed() {
-            format!("holds: {whole} ledgers whole; the database has had a fault")
-        } else if broken == 0 && errors == 0 {
-            format!("holds: {whole} ledgers whole, no error on a survivor")
-        } else {
-            format!("BROKEN: {broken} ledgers, {errors} errors on survivors")
-        };
+        let verdict = verdict(whole, broken, h.database);
         let grains: Vec<String> = (0..h.ready.len())
             .map(|i| if h.ready[i] { h.activations[i].to_string() } else { "down".into() })
             .collect();
         let waiting = self.bots.in_flight.load(Ordering::Relaxed);
         println!(
-            "{sec:>5} {:>9} {:>9} {:>8} {:>8} {waiting:>8}  {:<20} {:>8} {:>7} {:>8} {:>7}  {guarantee}",
+            "{sec:>5} {:>9} {:>10} {:>10} {:>10} {waiting:>8}  {:<20} {:>7} {:>7}  {verdict}",
             t.calls,
             t.deeds,
             millis(p50),
             millis(p99),
             grains.join(" "),
-            h.leases,
-            h.fenced.iter().sum::<u64>(),
             t.unknown,
             t.errors,
         );
@@ -132,6 +138,17 @@ impl Table {
 
 fn millis(us: u64) -> String {
     format!("{:.1} ms", us as f64 / 1000.0)
+}
+
+fn read_back(read: &Read) -> String {
+    let verdict = if read.lost + read.doubled > 0 || read.gold_off != 0 {
+        "BROKEN"
+    } else if read.unread > 0 {
+        "it holds for those that answered, and the others are not checked"
+    } else {
+        "every confirmed action is there exactly once, no other more than once, no gold made or lost"
+    };
+    format!("read back: {} players and {} guilds; guarantee: {verdict}", read.players, read.guilds)
 }
 
 /// The result; its fields are the JSON line.
@@ -169,6 +186,12 @@ pub struct Report {
     /// Grains of the lost node that have not answered since.
     #[serde(skip)]
     still_away: usize,
+    /// Those of `survivor_errors` that a slow machine explains.
+    #[serde(skip)]
+    timeouts: u64,
+    /// The part of `lost` that did not answer at the end, so that nothing is known of it.
+    #[serde(skip)]
+    unread: u64,
 }
 
 impl Report {
@@ -210,16 +233,6 @@ impl Report {
         if read.gold_off != 0 {
             remarks.push(format!("the guilds' gold is off by {}", read.gold_off));
         }
-        let read_back = format!(
-            "read back: {} ledgers and {} treasuries; guarantee: {}",
-            read.players,
-            read.guilds,
-            if read.lost + read.doubled + read.unread == 0 && read.gold_off == 0 {
-                "every acknowledged deed is there exactly once, no other more than once, no gold made or lost"
-            } else {
-                "BROKEN"
-            }
-        );
         Self {
             nodes,
             players,
@@ -243,8 +256,10 @@ impl Report {
             ready_ms,
             database: None,
             remarks,
-            read_back,
+            read_back: read_back(read),
             still_away: a.still_away(),
+            timeouts: a.timeouts,
+            unread: read.unread,
         }
     }
 
@@ -255,9 +270,25 @@ impl Report {
         self.lost + self.doubled + errors != 0
     }
 
-    /// A few lines for a newcomer, or the full report if the run has failed.
+    /// Whether time-outs are all that went wrong.
+    fn is_only_slow(&self) -> bool {
+        let is_sound = self.lost + self.doubled == 0 && !self.database.unwrap_or_default().has_failed();
+        is_sound && self.timeouts > 0 && self.timeouts == self.survivor_errors
+    }
+
+    /// The sentence on time-outs, unless a fault of the database explains them.
+    fn slowness(&self) -> Option<String> {
+        (self.timeouts > 0 && !self.database.unwrap_or_default().has_failed()).then(|| {
+            format!(
+                "This machine was too slow for the load, so {} calls timed out; try fewer --players, or a lower --rate.",
+                self.timeouts
+            )
+        })
+    }
+
+    /// A few lines for a newcomer, or the full report if more than time-outs went wrong.
     pub fn ending(&self, is_graceful: bool) -> String {
-        if self.has_failed() {
+        if self.has_failed() && !self.is_only_slow() {
             return self.full() + "FAILED. Run again with --keep to keep the nodes' logs.\n";
         }
         let Self { players, calls, acknowledged, .. } = self;
@@ -274,12 +305,13 @@ impl Report {
                 .push(format!("One node was killed. {away} of its grains did not answer again under load.")),
         }
         lines.extend(self.database.unwrap_or_default().lines());
-        if acknowledged < calls {
-            let interrupted = calls - acknowledged;
+        let interrupted = (calls - acknowledged).saturating_sub(self.slowness().map_or(0, |_| self.timeouts));
+        if interrupted > 0 {
             lines.push(format!(
                 "That interrupted {interrupted} of the calls, as expected; --verbose shows examples."
             ));
         }
+        lines.extend(self.slowness());
         lines.push("Every confirmed action is stored exactly once: lost 0, doubled 0.\n".to_owned());
         lines.join("\n")
     }
@@ -289,7 +321,7 @@ impl Report {
         let mut lines = vec![self.read_back.clone()];
         lines.extend(self.remarks.iter().map(|remark| format!("  {remark}")));
         lines.push(format!(
-            "{} calls: {} acknowledged, {} unknown, {} errors ({} on survivors); {:.0} deeds/s; p50 {}, p99 {}",
+            "{} calls: {} acknowledged, {} unknown, {} errors ({} on survivors); {:.0} actions/s; p50 {}, p99 {}",
             self.calls,
             self.acknowledged,
             self.unknown,
@@ -309,7 +341,9 @@ impl Report {
             ));
         }
         lines.extend(self.database.unwrap_or_default().lines());
-        lines.push(format!("lost {}, doubled {}\n", self.lost, self.doubled));
+        lines.extend(self.slowness());
+        let unread = if self.unread > 0 { format!(", not checked {}", self.unread) } else { String::new() };
+        lines.push(format!("lost {}, doubled {}{unread}\n", self.lost - self.unread, self.doubled));
         lines.join("\n")
     }
 }
@@ -351,11 +385,36 @@ Every confirmed action is stored exactly once: lost 0, doubled 0.
     }
 
     #[test]
+    fn a_slow_machine_gets_one_sentence_and_no_alarm() {
+        let slow = Report { survivor_errors: 15, timeouts: 15, ..killed() };
+        let expected = "
+That interrupted 5 of the calls, as expected; --verbose shows examples.
+This machine was too slow for the load, so 15 calls timed out; try fewer --players, or a lower --rate.
+Every confirmed action is stored exactly once: lost 0, doubled 0.
+";
+        assert!(slow.ending(false).ends_with(expected), "{}", slow.ending(false));
+        assert!(slow.has_failed(), "scripts still learn of it by the exit code");
+    }
+
+    #[test]
+    fn only_a_lost_or_doubled_action_is_called_broken() {
+        assert_eq!(verdict(0, 0, Noticed::default()), "not checked yet");
+        assert_eq!(verdict(5, 0, Noticed::default()), "right in 5 checks");
+        assert!(verdict(5, 1, Noticed::default()).starts_with("BROKEN"));
+        assert!(read_back(&Read { lost: 1, unread: 3, ..Read::default() }).ends_with("BROKEN"));
+        assert!(read_back(&Read { unread: 3, ..Read::default() }).ends_with("not checked"));
+        let unread = Report { lost: 3, unread: 3, ..killed() };
+        assert!(unread.full().ends_with("lost 0, doubled 0, not checked 3\n"));
+    }
+
+    #[test]
     fn a_failed_run_shows_its_lines() {
         for report in [
             Report { lost: 1, ..killed() },
             Report { doubled: 1, ..killed() },
             Report { survivor_errors: 1, ..killed() },
+            Report { survivor_errors: 2, timeouts: 1, ..killed() },
+            Report { lost: 1, survivor_errors: 1, timeouts: 1, ..killed() },
             Report { database: Some(Noticed { losses: 1, ..Noticed::default() }), ..killed() },
         ] {
             let ending = report.ending(false);
