@@ -166,7 +166,10 @@ impl Report {
             let heir = added.max_by_key(|(_, is)| *is == was).map_or("new_name", |(name, _)| name);
             let effect =
                 "this build does not declare it: what is stored stays behind, and a renamed one starts empty";
-            let fix = format!("if it was renamed, write `c.formerly({name:?}).{kind}({heir:?})`");
+            let fix = format!(
+                "if it was renamed, write `#[state({heir:?}, formerly = {name:?})]`; \
+                 in a `create` of your own, `c.formerly({name:?}).{kind}({heir:?})`"
+            );
             self.add((Breaking, Forward), &subject, effect, &fix);
         }
     }

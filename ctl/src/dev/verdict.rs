@@ -82,6 +82,12 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_on_a_renamed_state_fits_a_derived_grain() {
+        let why = after("gold", "gems", Request::Build).unwrap_err();
+        assert!(why.contains(r#"write `#[state("gems", formerly = "gold")]`"#), "{why}");
+    }
+
+    #[test]
     fn another_key_or_game_needs_a_reset() {
         for (from, to) in [("text", "int"), ("Hero", "Ship")] {
             let why = after(from, to, Request::Accept).unwrap_err();

@@ -22,7 +22,7 @@ use crate::service::Admin;
 /// Caps the requested timeout. A caller that needs longer asks again.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// Its value is not shown, because the build that declared it may have made it secret.
-const UNDECLARED: &str = "this build does not declare it; if it was renamed, use `c.formerly`; milletctl data export shows its value";
+const UNDECLARED: &str = "this build does not declare it; if it was renamed, use `formerly`; milletctl data export shows its value";
 
 pub(super) async fn state(
     admin: &Admin,

@@ -125,7 +125,10 @@ impl<'a> DryRun<'a> {
             let fix = "give the check the builder, resources and data files of a node";
             self.fail(format!("{} create", grain.ty), grain, &why, fix);
         } else if !is_declared {
-            let fix = format!("if it was renamed, write `c.formerly({name:?}).{kind}(…)`");
+            let fix = format!(
+                "if it was renamed, write `#[state(…, formerly = {name:?})]`; \
+                 in a `create` of your own, `c.formerly({name:?}).{kind}(…)`"
+            );
             self.fail(
                 subject,
                 grain,
