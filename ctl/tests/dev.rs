@@ -32,6 +32,7 @@ use crate::support::program;
 const BUILD: &str = "DEV_TEST_BUILD";
 const LIMIT: Duration = Duration::from_secs(120);
 const READY: &str = "| ready:";
+const OWN_LINE: &str = "printed by the build";
 const KEPT: &str = "the previous build runs";
 
 /// With `CARGO=sh`, `cargo build` runs the file `build`. Like cargo, it makes a new file each time.
@@ -74,6 +75,7 @@ async fn be_a_node(build: &str) {
     let config = Config { cluster: crate::steady::steady().cluster, ..Config::from_env().expect("settings") };
     let record = format!("{build}-{}", config.node.name);
     let _logging = millet::logs::start(&config);
+    eprintln!("{OWN_LINE} {build}");
     let left = Node::builder().config(config).grain::<Gamer>().run().await.expect("it starts");
     fs::write(record, left.closed.to_string()).expect("written");
 }
@@ -228,8 +230,17 @@ async fn a_player_keeps_session_and_state_through_good_and_bad_saves() {
 
     let mut dev = project.start("1");
     project.logs(READY).await;
+    let before_save = project.seen_bytes;
     project.save("rank", &node("three"));
     project.logs(READY).await;
+    // With cargo's two lines, `ready` makes three.
+    let printed = project.read("log")[before_save..project.seen_bytes].to_owned();
+    assert_eq!(printed.matches("dev    |").count(), 1, "{printed}");
+    assert!(
+        printed.contains(&format!("node-1 | {OWN_LINE} three")) && !printed.contains("INFO"),
+        "{printed}"
+    );
+    assert!(project.read(".millet/nodes.log").contains("INFO millet"));
     assert_eq!(reach(&ada, 0).await, "three 7");
     drop(ada);
 

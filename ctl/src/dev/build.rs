@@ -43,6 +43,11 @@ impl Build {
         Ok(Self { program, manifest, variables })
     }
 
+    /// Whether the project or the shell gives the program this variable.
+    pub fn sets(&self, variable: &str) -> bool {
+        self.variables.contains_key(variable) || env::var_os(variable).is_some()
+    }
+
     pub fn command(&self, root: &Path) -> Command {
         command(&self.program, root, &self.variables)
     }

@@ -1,5 +1,5 @@
-//! The project's folder `.millet`: the nodes' data, the manifest of the build that wrote it, and copies of the program.
-//! It is outside `target`, so that `cargo clean` deletes no state.
+//! The project's folder `.millet`: the nodes' data and log, the manifest of the build that wrote the data, and copies of
+//! the program. It is outside `target`, so that `cargo clean` deletes no state.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -38,6 +38,11 @@ impl Folder {
     /// Holds each node's data directory.
     pub fn data(&self) -> PathBuf {
         self.path.join("data")
+    }
+
+    /// The file with all output of the nodes.
+    pub fn log(&self) -> PathBuf {
+        self.path.join("nodes.log")
     }
 
     /// Deletes the state. No node may run.

@@ -3,11 +3,12 @@
 //! Here: the flags and the loop. `watch` notices saves, `build` runs cargo, `verdict` judges the manifest, `project`
 //! reads the settings and writes typed clients. `layout` gives each node its ports, `nodes` runs the processes, `proxy`
 //! holds connections while they are replaced, `page` serves files, and `folder` keeps the data between runs.
-//! `unhosted` warns of grains that the program has forgotten.
+//! `logs` decides which of the nodes' lines are printed. `unhosted` warns of grains that the program has forgotten.
 
 mod build;
 mod folder;
 mod layout;
+mod logs;
 mod nodes;
 mod page;
 mod project;
@@ -33,6 +34,7 @@ use self::{
     build::Build,
     folder::Folder,
     layout::{Layout, Port},
+    logs::Log,
     nodes::Nodes,
     project::Project,
     proxy::Proxy,
@@ -67,6 +69,9 @@ pub struct Dev {
     /// Starts the first build even if it would misread or orphan stored state.
     #[arg(long, conflicts_with = "reset")]
     accept: bool,
+    /// Also prints Millet's routine log lines, which otherwise go only to .millet/nodes.log.
+    #[arg(long)]
+    verbose: bool,
     /// Arguments for `cargo build`, such as `--features tls` or `--bin NAME`.
     #[arg(last = true, value_name = "CARGO_ARGS")]
     cargo: Vec<String>,
@@ -95,7 +100,9 @@ pub async fn run(dev: &Dev) -> Result<Done, Trouble> {
         (false, false) => Request::Build,
     };
     let (watch, nodes) = (Watch::new(&root), Nodes::default());
-    let mut runner = Runner { dev, root, layout, folder, proxy, watch, nodes, request, last_good: None };
+    let log = Log::new(folder.log(), dev.verbose);
+    let mut runner =
+        Runner { dev, root, layout, folder, proxy, watch, nodes, log, request, last_good: None, page: None };
     tokio::select! {
         biased;
         _ = endings.next() => {}
@@ -118,16 +125,21 @@ struct Runner<'a> {
     proxy: Proxy,
     watch: Watch,
     nodes: Nodes,
+    log: Log,
     /// Applies to the next build that compiles.
     request: Request,
     /// The newest build that has become ready on the present state.
     last_good: Option<Build>,
+    /// The page's folder when its address was last printed.
+    page: Option<PathBuf>,
 }
 
 impl Runner<'_> {
     /// Never returns. Cancel safety: the processes stay in `nodes`.
     async fn serve(&mut self) {
         let mut typed = typed_requests();
+        // Later builds are announced by cargo's own two lines.
+        say("building");
         loop {
             if let Err(why) = self.rebuild().await {
                 say(why);
@@ -148,7 +160,6 @@ impl Runner<'_> {
     }
 
     async fn rebuild(&mut self) -> Result<(), String> {
-        say("building");
         let began = Instant::now();
         let project = Project::read(&self.root);
         self.watch
@@ -189,16 +200,25 @@ impl Runner<'_> {
             say(format!("api      http://{}", self.layout.proxy(Port::Api)));
             say(format!("console  http://{}/console/", self.layout.proxy(Port::Admin)));
             say(format!("players  ws://{}", self.layout.proxy(Port::Client)));
+            say(format!("logs     {}", self.folder.log().display()));
         }
-        match &page {
-            Some(page) if self.root.join(page).is_dir() => {
-                say(format!("page     http://{}", self.layout.page()))
-            }
-            Some(page) => say(at(page, "no such folder; correct `page` in Cargo.toml")),
-            None => {}
-        }
-        say(format!("ready: built in {:.1?}, started in {:.1?}", compiled - began, compiled.elapsed()));
+        self.announce_page(page);
+        let built_in = compiled - began;
+        let processes = if is_first { String::new() } else { format!("; {}", self.nodes.processes()) };
+        say(format!("ready: built in {built_in:.1?}, started in {:.1?}{processes}", compiled.elapsed()));
         Ok(())
+    }
+
+    /// Prints the page's address when its folder is new, and each time that the folder is missing.
+    fn announce_page(&mut self, page: Option<PathBuf>) {
+        if let Some(missing) = page.as_ref().filter(|page| !self.root.join(page).is_dir()) {
+            self.page = None;
+            return say(at(missing, "no such folder; correct `page` in Cargo.toml"));
+        }
+        if page.is_some() && page != self.page {
+            say(format!("page     http://{}", self.layout.page()));
+        }
+        self.page = page;
     }
 
     /// Falls back to the last good build if this one does not start.
@@ -219,7 +239,8 @@ impl Runner<'_> {
     /// Two builds never run together, so a change need not be fit for a rolling upgrade.
     async fn restart(&mut self, build: &Build) -> Result<(), String> {
         self.stop().await;
-        let started = self.nodes.start(build, self.layout, &self.root, &self.folder.data()).await;
+        let (data, is_first) = (self.folder.data(), self.last_good.is_none());
+        let started = self.nodes.start(build, self.layout, &self.root, &data, &self.log, is_first).await;
         match started {
             Ok(()) => self.proxy.open(),
             Err(_) => self.stop().await,

@@ -1,4 +1,4 @@
-//! The nodes' processes: starts them, merges their logs, and stops them.
+//! The nodes' processes: starts them, hands their output to `logs`, and stops them.
 //! `millet_world::supervisor` is the nodes' side of it.
 
 use std::{
@@ -22,9 +22,9 @@ use super::{
     at,
     build::Build,
     layout::{self, Layout, Port},
+    logs::Log,
     say,
 };
-use crate::output;
 
 /// A start that takes longer has failed.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -44,21 +44,36 @@ impl Nodes {
         self.0.is_empty()
     }
 
+    /// Names each node's process, so that the developer can kill one.
+    pub fn processes(&self) -> String {
+        let named = |node: &Node| {
+            format!("{} is process {}", layout::name(node.number), node.child.id().unwrap_or_default())
+        };
+        Vec::from_iter(self.0.iter().map(named)).join(", ")
+    }
+
     /// Returns when all are ready. After an error or a cancellation, call [`Nodes::stop`].
+    /// The first start prints each node's process and address.
     pub async fn start(
         &mut self,
         build: &Build,
         layout: Layout,
         root: &Path,
         data: &Path,
+        log: &Log,
+        is_first: bool,
     ) -> Result<(), String> {
+        let program = build.program.file_stem().unwrap_or_default().to_string_lossy();
+        let log = log.of(&program, build.sets("MILLET_LOG"));
         for number in layout.numbers() {
             let mut command = build.command(root);
             command.arg("node").envs(layout.settings(number));
             command.env("MILLET_NODE_DATA_DIR", data.join(layout::name(number)));
-            let node = Node::spawn(number, &mut command).map_err(|e| at(&build.program, e))?;
-            let (pid, api) = (node.child.id().unwrap_or_default(), layout.node(number, Port::Api));
-            say(format!("{} is process {pid}, with its API at {api}", layout::name(number)));
+            let node = Node::spawn(number, &mut command, &log).map_err(|e| at(&build.program, e))?;
+            if is_first {
+                let (pid, api) = (node.child.id().unwrap_or_default(), layout.node(number, Port::Api));
+                say(format!("{} is process {pid}, with its API at {api}", layout::name(number)));
+            }
             self.0.push(node);
             // The others would back off if they did not find the metadata member.
             self.0[0].ready().await?;
@@ -135,13 +150,13 @@ struct Node {
 }
 
 impl Node {
-    fn spawn(number: u16, command: &mut Command) -> io::Result<Self> {
+    fn spawn(number: u16, command: &mut Command, log: &Log) -> io::Result<Self> {
         command.env(supervisor::VARIABLE, "1").kill_on_drop(true);
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let ((ready, is_ready), mut logs) = (watch::channel(false), JoinSet::new());
-        logs.spawn(log(number, child.stdout.take().expect("it is piped"), ready.clone()));
-        logs.spawn(log(number, child.stderr.take().expect("it is piped"), ready));
+        logs.spawn(read(number, child.stdout.take().expect("it is piped"), log.clone(), ready.clone()));
+        logs.spawn(read(number, child.stderr.take().expect("it is piped"), log.clone(), ready));
         Ok(Self { number, input: child.stdin.take(), child, is_ready, logs })
     }
 
@@ -165,12 +180,12 @@ impl Node {
     }
 }
 
-async fn log(number: u16, pipe: impl AsyncRead + Unpin, ready: watch::Sender<bool>) {
+async fn read(number: u16, pipe: impl AsyncRead + Unpin, log: Log, ready: watch::Sender<bool>) {
     let (mut pipe, mut bytes) = (BufReader::new(pipe), Vec::new());
     while (&mut pipe).take(LINE_BYTES).read_until(b'\n', &mut bytes).await.is_ok_and(|read| read > 0) {
         let line = String::from_utf8_lossy(&bytes).trim_end().to_owned();
         bytes.clear();
-        output::tell(&format!("{} | {line}", layout::name(number)));
+        log.add(&layout::name(number), &line);
         if line.ends_with(supervisor::READY) {
             ready.send_replace(true);
         }
