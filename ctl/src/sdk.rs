@@ -1,4 +1,7 @@
 //! `milletctl sdk`: typed routes and events for clients, generated from an application's sources. No node is asked.
+//! `install` writes the SDKs themselves.
+
+pub mod install;
 
 use std::{fs, path::PathBuf};
 
@@ -38,6 +41,8 @@ pub enum Command {
         #[arg(long, value_name = "NAME", default_value = CLASS_NAME)]
         class_name: String,
     },
+    /// Write the TypeScript package or the Godot addon into a project
+    Install(install::Install),
 }
 
 /// What is read and written.
@@ -56,6 +61,7 @@ pub struct Files {
 
 pub fn run(command: &Command) -> Result<Done, Trouble> {
     let (module, out) = match command {
+        Command::Install(install) => return Ok(install::run(install)?.into()),
         Command::Typescript(files) => (typescript::generate(&files.paths, &files.includes), &files.out),
         Command::Csharp { files, namespace } => {
             (csharp::generate(&files.paths, &files.includes, namespace), &files.out)

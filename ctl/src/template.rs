@@ -1,16 +1,21 @@
 //! `milletctl new`: projects from templates that are part of this binary.
 
 use std::{
-    fs, io,
+    fs,
     path::{Path, PathBuf},
 };
 
 use clap::{ArgGroup, Args, ValueEnum};
+use millet_stub_gen::{gdscript, typescript};
 use serde_json::json;
 
 use crate::{
     exit::{Exit, Trouble},
     output::Answer,
+    sdk::{
+        self,
+        install::{Sdk, write},
+    },
 };
 
 /// What to begin with, and where.
@@ -37,6 +42,17 @@ pub enum Template {
     Hello,
     /// A login, a player, a match with a view, a web page and a crash test. Run it with `milletctl dev`.
     Game,
+    /// The same game with a client in React and TypeScript, and its tests.
+    React,
+    /// The same game with a client in Godot, and its test.
+    Godot,
+}
+
+/// An entry of a template, from the file of that name in a template's folder.
+macro_rules! from {
+    ($template:literal, $name:literal) => {
+        ($name, include_str!(concat!("../templates/", $template, "/", $name)))
+    };
 }
 
 /// Name in the project, and text. `{name}`, `{lite}` and `{allocator}` are filled in except in Rust.
@@ -50,31 +66,67 @@ const HELLO: &[(&str, &str)] = &[
     (".dockerignore", "target\n.git\n.millet\nmillet-data\n"),
 ];
 
-const GAME: &[(&str, &str)] = &[
-    (
-        "Cargo.toml",
-        concat!(
-            include_str!("../templates/hello/Cargo.toml.in"),
-            include_str!("../templates/game/dev.toml.in")
-        ),
-    ),
+/// The Cargo.toml of a game, with the settings of `milletctl dev` from this template.
+macro_rules! manifest {
+    ($template:literal) => {
+        (
+            "Cargo.toml",
+            concat!(
+                include_str!("../templates/hello/Cargo.toml.in"),
+                include_str!(concat!("../templates/", $template, "/dev.toml.in"))
+            ),
+        )
+    };
+}
+
+/// What all games have.
+const SERVER: &[(&str, &str)] = &[
     ("Containerfile", include_str!("../templates/hello/Containerfile.in")),
-    ("README.md", include_str!("../templates/game/README.md.in")),
-    ("src/main.rs", include_str!("../templates/game/src/main.rs")),
-    ("src/grains.rs", include_str!("../templates/game/src/grains.rs")),
-    ("src/tests.rs", include_str!("../templates/game/src/tests.rs")),
-    ("web/index.html", include_str!("../templates/game/web/index.html")),
-    ("web/millet.js", include_str!("../templates/game/web/millet.js")),
-    ("web/millet-views.js", include_str!("../templates/game/web/millet-views.js")),
+    from!("game", "src/main.rs"),
+    from!("game", "src/grains.rs"),
+    from!("game", "src/tests.rs"),
     (".gitignore", "/target\n/.millet\n/millet-data\n"),
-    (".dockerignore", "target\n.git\n.millet\nmillet-data\n"),
+    (".dockerignore", "target\n.git\n.millet\nmillet-data\n**/node_modules\n"),
+];
+
+const PAGE: &[(&str, &str)] = &[
+    manifest!("game"),
+    ("README.md", include_str!("../templates/game/README.md.in")),
+    from!("game", "web/index.html"),
+    from!("game", "web/style.css"),
+    from!("game", "web/millet.js"),
+    from!("game", "web/millet-views.js"),
+];
+
+const REACT: &[(&str, &str)] = &[
+    manifest!("react"),
+    ("README.md", include_str!("../templates/react/README.md.in")),
+    from!("react", "web/index.html"),
+    from!("react", "web/package.json"),
+    from!("react", "web/tsconfig.json"),
+    from!("react", "web/vite.config.ts"),
+    from!("react", "web/src/main.tsx"),
+    from!("react", "web/src/App.tsx"),
+    from!("react", "web/src/App.test.tsx"),
+    from!("react", "web/src/useSession.ts"),
+    ("web/src/style.css", include_str!("../templates/game/web/style.css")),
+    ("web/.gitignore", "/dist\n/node_modules\n"),
+];
+
+const GODOT: &[(&str, &str)] = &[
+    manifest!("godot"),
+    ("README.md", include_str!("../templates/godot/README.md.in")),
+    from!("godot", "godot/project.godot"),
+    from!("godot", "godot/net.gd"),
+    from!("godot", "godot/main.gd"),
+    from!("godot", "godot/main.tscn"),
+    from!("godot", "godot/test.gd"),
+    from!("godot", "godot/test.tscn"),
+    ("godot/.gitignore", "/.godot\n"),
 ];
 
 pub fn run(new: &New) -> Result<Answer, Trouble> {
     let dir = &new.dir;
-    let failed = |e: io::Error| {
-        Trouble::new(Exit::Failed, format!("{}: {e}", dir.display()), "name a folder that can be written")
-    };
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) || dir.is_file() {
         let what = format!("{} is there, and not an empty folder", dir.display());
         return Err(Trouble::new(Exit::Failed, what, "name one that does not exist"));
@@ -82,28 +134,59 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
     let name = package(dir)?;
     let (lite, allocator) = (source(new, "server/lite")?, source(new, "server/allocator")?);
     let files = match new.template {
-        Template::Hello => HELLO,
-        Template::Game => GAME,
+        Template::Hello => HELLO.to_vec(),
+        Template::Game => [PAGE, SERVER].concat(),
+        Template::React => [REACT, SERVER].concat(),
+        Template::Godot => [GODOT, SERVER].concat(),
     };
+    let mut written = Vec::new();
     for (file, text) in files {
-        let path = dir.join(file);
-        let text = match *file {
+        let text = match file {
             "Cargo.toml" | "Containerfile" | "README.md" => {
                 text.replace("{name}", &name).replace("{lite}", &lite).replace("{allocator}", &allocator)
             }
-            _ => (*text).to_owned(),
+            _ => text.to_owned(),
         };
-        let folder = path.parent().unwrap_or(dir);
-        fs::create_dir_all(folder).and_then(|()| fs::write(&path, text)).map_err(failed)?;
+        write(&dir.join(file), text.as_bytes())?;
+        written.push(file.to_owned());
+    }
+    for (file, bytes) in sdk_and_types(new.template, dir)? {
+        write(&dir.join(&file), &bytes)?;
+        written.push(file);
     }
     let shown = dir.display().to_string();
-    let value = json!({ "dir": shown, "files": files.iter().map(|(file, _)| *file).collect::<Vec<_>>() });
+    let value = json!({ "dir": shown, "files": written });
     let text = match new.template {
         // Released output, which scripts may read.
         Template::Hello => format!("{shown}: a project; its test: cd {shown} && cargo test\n"),
         Template::Game => format!("{shown}: a game; run it: cd {shown} && milletctl dev\n"),
+        Template::React => format!(
+            "{shown}: a game; run it: cd {shown} && milletctl dev\n\
+             and its client: cd {shown}/web && npm install && npm run dev\n"
+        ),
+        Template::Godot => format!(
+            "{shown}: a game; run it: cd {shown} && milletctl dev\n\
+             and its client: godot --editor --path {shown}/godot\n"
+        ),
     };
     Ok(Answer::value(value, text, vec![shown]))
+}
+
+/// The client's SDK, and the types of the grains in `dir`. With them, the client compiles before the server has.
+fn sdk_and_types(template: Template, dir: &Path) -> Result<Vec<(String, Vec<u8>)>, Trouble> {
+    let (sources, includes) = ([dir.join("src")], [""; 0]);
+    let (sdk, client, file, module) = match template {
+        Template::Hello | Template::Game => return Ok(Vec::new()),
+        Template::React => (Sdk::Typescript, "web", "src/api.ts", typescript::generate(&sources, &includes)),
+        Template::Godot => {
+            (Sdk::Godot, "godot", "api.gd", gdscript::generate(&sources, &includes, sdk::CLASS_NAME))
+        }
+    };
+    let module =
+        module.map_err(|e| Trouble::new(Exit::Failed, e.to_string(), "name a folder that can be read"))?;
+    let files =
+        sdk.files().into_iter().map(|(name, bytes)| (format!("{client}/{}/{name}", sdk.folder()), bytes));
+    Ok(files.chain([(format!("{client}/{file}"), module.code.into_bytes())]).collect())
 }
 
 /// The folder's name, if cargo takes it for a package.

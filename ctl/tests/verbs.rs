@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use crate::support::{closed, fake, program, purse, typed::VERBS};
+use crate::support::{closed, fake, program, purse, typed, typed_projects};
 
 /// The command in every form.
 const FORMS: char = '*';
@@ -113,7 +113,8 @@ async fn every_verb_prints_its_golden_transcript() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let writes = millet_testkit::is_blessing();
     let mut differ = Vec::new();
-    for (verb, typed) in VERBS {
+    let verbs = [typed::VERBS, typed_projects::VERBS].concat();
+    for (verb, typed) in &verbs {
         let home = tempfile::tempdir().expect("a folder");
         let mut shown = String::new();
         for command in typed.iter().flat_map(|typed| forms(typed)) {
@@ -133,7 +134,7 @@ async fn every_verb_prints_its_golden_transcript() {
     let files = fs::read_dir(&folder).expect("tests/golden");
     let files: BTreeSet<String> =
         files.map(|f| f.expect("an entry").file_name().to_string_lossy().replace(".txt", "")).collect();
-    let verbs: BTreeSet<String> = VERBS.iter().map(|(verb, _)| (*verb).to_owned()).collect();
+    let verbs: BTreeSet<String> = verbs.iter().map(|(verb, _)| (*verb).to_owned()).collect();
     assert_eq!(files, verbs, "a transcript that nothing compares");
     node.shutdown().await;
 }

@@ -11,6 +11,7 @@ mod fake_jobs;
 mod fake_reminders;
 pub mod purse;
 pub mod typed;
+pub mod typed_projects;
 
 use std::{path::Path, process::Output};
 

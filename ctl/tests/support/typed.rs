@@ -144,31 +144,6 @@ pub const VERBS: &[(&str, &[&str])] = &[
     ("store-move", &["store move --dry-run", "store move --yes", "store move -o json"]),
     ("room-list", &["* room list", "room list --after everybody"]),
     ("room-show", &["* room show lobby"]),
-    (
-        "sdk-csharp",
-        &[
-            "* sdk csharp {root}/server/tests/cluster/player.rs --out {dir}/Api.cs",
-            "sdk csharp {root}/server/tests/cluster/player.rs --namespace Game.Api",
-            "sdk csharp {root}/server/tests/cluster/player.rs --namespace my-game",
-        ],
-    ),
-    (
-        "sdk-gdscript",
-        &[
-            "* sdk gdscript {root}/server/tests/cluster/player.rs --out {dir}/api.gd",
-            "sdk gdscript {root}/server/tests/cluster/player.rs --class-name GameApi",
-            "sdk gdscript {root}/server/tests/cluster/player.rs --class-name my-game",
-        ],
-    ),
-    (
-        "sdk-typescript",
-        &[
-            "* sdk typescript {root}/server/tests/cluster/player.rs --out {dir}/routes.ts",
-            "sdk typescript {root}/server/tests/cluster/player.rs",
-            "sdk typescript {root}/ctl/tests/support/purse.rs",
-            "sdk typescript /no/such/file.proto",
-        ],
-    ),
     ("grain-kinds", &["* grain kinds"]),
     (
         "grain-list",
@@ -365,7 +340,6 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "check leases --format json --admin {closed}",
         ],
     ),
-    ("dev", &["dev {dir}/nowhere"]),
     (
         "doctor",
         &["? doctor --dir {dir} --port {admin},{closed} -c check", "doctor --dir {dir} --port nowhere"],
@@ -428,17 +402,6 @@ pub const VERBS: &[(&str, &[&str])] = &[
     ),
     ("completion", &["^ completion bash", "^ completion zsh", "^ completion fish", "completion tcsh"]),
     ("man", &["^ man", "^ man node drain", "man node drink"]),
-    (
-        "new",
-        &[
-            "new hello {dir}/my-grains --millet-path {root}",
-            "new hello {dir}/my-grains --millet-path {root}",
-            "new hello {dir}/other --millet-git https://example.org/millet.git -o json",
-            "new game {dir}/tap-race --millet-path {root}",
-            "new hello {dir}/third",
-            "new hello {dir}/third --millet-path {dir}",
-        ],
-    ),
     ("version", &["* version", "version --admin {closed}"]),
     (
         "misuse",

@@ -1,0 +1,172 @@
+//! `milletctl sdk install`: writes the TypeScript package or the Godot addon into a project. Their sources are part of
+//! this binary, through `build.rs`, so they fit its generated types and nobody needs a clone of Millet.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::{Args, ValueEnum};
+use serde_json::{Map, Value, json};
+
+use crate::{
+    exit::{Exit, Trouble},
+    output::Answer,
+    text::clean,
+};
+
+/// Each file's name in the SDK's folder, and its bytes.
+type Files = &'static [(&'static str, &'static [u8])];
+
+include!(concat!(env!("OUT_DIR"), "/sdks.rs"));
+
+/// Which SDK, and where.
+#[derive(Args)]
+pub struct Install {
+    #[arg(value_enum)]
+    sdk: Sdk,
+    /// The client's folder, with its package.json or project.godot
+    #[arg(value_name = "DIR", default_value = ".")]
+    dir: PathBuf,
+    /// Overwrite the SDK that is there, as after an upgrade
+    #[arg(long)]
+    replace: bool,
+}
+
+/// The SDKs that this binary holds.
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Sdk {
+    /// The package @millet/client, in DIR/millet-client
+    Typescript,
+    /// The addon, in DIR/addons/millet
+    Godot,
+}
+
+impl Sdk {
+    /// Its folder in a client's project.
+    pub fn folder(self) -> &'static str {
+        match self {
+            Self::Typescript => "millet-client",
+            Self::Godot => "addons/millet",
+        }
+    }
+
+    /// Each file's name in that folder, and its bytes.
+    pub fn files(self) -> Vec<(&'static str, Vec<u8>)> {
+        let owned = |files: Files| files.iter().map(|(name, bytes)| (*name, bytes.to_vec()));
+        match self {
+            Self::Typescript => {
+                let made =
+                    [("package.json", package().into()), (".gitignore", "/dist\n/node_modules\n".into())];
+                owned(TYPESCRIPT).chain(owned(LICENSE)).chain(made).collect()
+            }
+            Self::Godot => owned(GODOT).collect(),
+        }
+    }
+}
+
+pub fn run(Install { sdk, dir, replace }: &Install) -> Result<Answer, Trouble> {
+    if !dir.is_dir() {
+        let what = format!("{} is no folder", dir.display());
+        return Err(Trouble::new(Exit::NotFound, what, "name the folder of the client's project"));
+    }
+    let (folder, files) = (dir.join(sdk.folder()), sdk.files());
+    let shown = folder.display().to_string();
+    if !replace && fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_some()) {
+        let next = "add --replace to overwrite its files, and any changes of yours in them";
+        return Err(Trouble::new(Exit::Conflict, format!("{shown} is there already"), next));
+    }
+    for (name, bytes) in &files {
+        write(&folder.join(name), bytes)?;
+    }
+    let next = match sdk {
+        Sdk::Typescript => "in its project, run: npm install ./millet-client",
+        Sdk::Godot => "there is no plugin to enable",
+    };
+    let text = format!("{}: written; {next}\n", clean(&shown));
+    let names: Vec<_> = files.iter().map(|(name, _)| *name).collect();
+    let mut answer = Answer::value(json!({ "dir": shown, "files": names }), text, vec![shown]);
+    let note = |file: &PathBuf| {
+        format!("{} is no part of this version; delete it unless it is yours", file.display())
+    };
+    answer.notes = other_sources(&folder, &names).iter().map(note).collect();
+    Ok(answer)
+}
+
+/// Writes a file, and makes its folders.
+pub fn write(path: &Path, bytes: &[u8]) -> Result<(), Trouble> {
+    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+    folder.and_then(|()| fs::write(path, bytes)).map_err(|e| {
+        Trouble::new(Exit::Failed, format!("{}: {e}", path.display()), "name a folder that can be written")
+    })
+}
+
+/// The sources beside the SDK's own. One that an older version has left may no longer compile.
+fn other_sources(folder: &Path, names: &[&str]) -> BTreeSet<PathBuf> {
+    let own: BTreeSet<_> = names.iter().map(|name| folder.join(name)).collect();
+    let folders: BTreeSet<_> = own.iter().filter_map(|file| file.parent()).collect();
+    let found = folders.into_iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
+    let is_source = |file: &PathBuf| file.extension().is_some_and(|it| it == "gd" || it == "ts");
+    found.filter(|file| is_source(file) && !own.contains(file)).collect()
+}
+
+/// The SDK's package.json, cut down to its ES modules. `tsc` alone builds those, when npm installs the folder.
+fn package() -> String {
+    let whole: Value = serde_json::from_slice(PACKAGE[0].1).expect("the SDK's package.json is JSON");
+    let pick = |from: &Value, keys: &[&str]| {
+        Value::from(Map::from_iter(keys.iter().map(|key| ((*key).to_owned(), from[key].clone()))))
+    };
+    let kept = [
+        "name",
+        "version",
+        "description",
+        "license",
+        "type",
+        "files",
+        "peerDependencies",
+        "peerDependenciesMeta",
+    ];
+    let mut package = pick(&whole, &kept);
+    // TypeScript finds each module's types beside it.
+    let entries = whole["exports"].as_object().into_iter().flatten();
+    let modules =
+        entries.filter_map(|(entry, to)| Some((entry.clone(), to.pointer("/import/default")?.clone())));
+    package["exports"] = Map::from_iter(modules).into();
+    package["devDependencies"] = pick(&whole["devDependencies"], &["@types/react", "typescript"]);
+    package["scripts"] = json!({ "prepare": "tsc --emitDeclarationOnly false" });
+    format!("{package:#}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_entry_of_the_package_has_its_source() {
+        let package: Value = serde_json::from_str(&package()).unwrap();
+        assert!(
+            package["exports"]["./react"].is_string() && package["devDependencies"]["typescript"].is_string()
+        );
+        for module in package["exports"].as_object().unwrap().values() {
+            let source = module.as_str().unwrap().replace("./dist/esm/", "src/").replace(".js", ".ts");
+            assert!(TYPESCRIPT.iter().any(|(name, _)| *name == source), "{source}");
+        }
+    }
+
+    #[test]
+    fn an_upgrade_overwrites_only_when_asked_and_deletes_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let install = |replace| run(&Install { sdk: Sdk::Godot, dir: dir.path().to_owned(), replace });
+        assert!(install(false).is_ok_and(|answer| answer.notes.is_empty()));
+        let [changed, old, id] = ["client.gd", "internal/old.gd", "client.gd.uid"]
+            .map(|name| dir.path().join("addons/millet").join(name));
+        [&changed, &old, &id].iter().for_each(|file| fs::write(file, "mine").unwrap());
+        let is_mine = |file: &Path| fs::read(file).unwrap() == b"mine";
+
+        assert!(install(false).is_err_and(|trouble| trouble.exit == Exit::Conflict) && is_mine(&changed));
+        let notes = install(true).unwrap().notes;
+        assert!(matches!(&notes[..], [note] if note.contains("old.gd is no part")), "{notes:?}");
+        assert_eq!([changed, old, id].map(|file| is_mine(&file)), [false, true, true]);
+    }
+}
