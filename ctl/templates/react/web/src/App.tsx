@@ -34,7 +34,11 @@ export function App({ race }: { race: string }) {
       </main>
       <footer>
         <span>Open a second tab for a rival.</span>
-        {import.meta.env.DEV && <a href={consoleAddress()}>Open the console</a>}
+        {import.meta.env.DEV && (
+          <a href={consoleAddress()} target="_blank">
+            Open the console
+          </a>
+        )}
       </footer>
     </>
   );

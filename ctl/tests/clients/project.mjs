@@ -1,0 +1,60 @@
+// Makes a project with `milletctl new`, and runs it with `milletctl dev`. Nothing is compiled: a script stands in for
+// cargo, and names the example `tap-race`, which has the template's grains.
+
+import { ok } from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import net from "node:net";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { program, scratch, until } from "../../../sdk/typescript/test/rig.js";
+
+/** A command that takes longer hangs. */
+const COMMAND_MS = 600_000;
+/** The page, the three forwarded ports, and those of one node. */
+const PORTS = 14;
+
+/** Returns what the command has printed, and fails with that unless its exit code is 0. */
+export async function run(cwd, env, command, ...args) {
+  const options = { cwd, env: { ...process.env, NO_COLOR: "1", ...env }, timeout: COMMAND_MS };
+  const { stdout, stderr, code } = await promisify(execFile)(command, args, options).catch((error) => error);
+  ok(code === undefined, `${command} ${args.join(" ")} ends with ${code}:\n${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+/** Runs a new project until test `t` ends. */
+export async function startProject(t, template) {
+  const [milletctl, dir, base] = [program("milletctl"), join(scratch, template), await freeBase()];
+  await run(".", {}, milletctl, "new", template, dir, "--millet-path", "../..");
+  const executable = join(dir, "server");
+  writeFileSync(executable, `#!/bin/sh\nexec "${program("examples/tap-race")}" "$@"\n`, { mode: 0o755 });
+  writeFileSync(`${executable}.d`, "");
+  writeFileSync(join(dir, "build"), `echo '${JSON.stringify({ executable })}'\n`);
+
+  const env = { ...process.env, CARGO: "sh", MILLET_CLUSTER_SESSION_TTL_MS: "30000" };
+  const dev = spawn(milletctl, ["dev", dir, "--listen", `127.0.0.1:${base}`], { env, stdio: "pipe" });
+  const exit = once(dev, "exit");
+  t.after(() => (dev.kill(), exit));
+  process.on("exit", () => dev.kill("SIGKILL"));
+  let log = "";
+  dev.stderr.setEncoding("utf8").on("data", (text) => (log += text));
+  await until(() => /\| ready:|waiting for a save/.test(log) || dev.exitCode !== null, COMMAND_MS);
+  ok(log.includes("| ready:"), log);
+  ok(!log.includes("| wrote") || template === "game", `the types of a new project are not current:\n${log}`);
+  return { dir, page: `http://127.0.0.1:${base}`, gateway: `ws://127.0.0.1:${base + 3}` };
+}
+
+/** The first of some free ports, below those that the system hands out. */
+async function freeBase() {
+  let base;
+  await until(async () => {
+    base = 20 * randomInt(750, 1000);
+    const servers = Array.from({ length: PORTS }, (_, n) => net.createServer().listen(base + n, "127.0.0.1"));
+    const bound = await Promise.allSettled(servers.map((server) => once(server, "listening")));
+    await Promise.all(servers.map((server) => new Promise((closed) => server.close(closed))));
+    return bound.every(({ status }) => status === "fulfilled");
+  });
+  return base;
+}

@@ -1,0 +1,73 @@
+// The clients of `milletctl new`, each against the template's real server. `check` runs this in sdk/typescript.
+// SCREENSHOTS names a folder for pictures.
+
+import { deepEqual, equal, match, ok } from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join, resolve } from "node:path";
+import { test } from "node:test";
+import { startChromium } from "../../../sdk/typescript/test/rig.js";
+import { run, startProject } from "./project.mjs";
+
+const axe = createRequire(resolve("package.json"))("axe-core");
+const PHONE = { width: 390, height: 800 };
+
+/** Checks a page at a desk's width and a phone's, and leaves it at the phone's. */
+async function fits(page, name) {
+  for (const size of [{ width: 1280, height: 720 }, PHONE]) {
+    await page.setViewportSize(size);
+    ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), `${name} is too wide`);
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${size.width}.png`) });
+  }
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate("axe.run()");
+  deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), []);
+}
+
+test("the page plays, fits a phone, and leads to a console that does too", async (t) => {
+  const project = await startProject(t, "game");
+  const browser = await startChromium();
+  t.after(() => browser.close());
+  const context = await browser.newContext();
+  context.setDefaultTimeout(60_000);
+  let page;
+  for (const [name, taps] of [["bob", 4], ["ada", 7]]) {
+    page = await context.newPage();
+    await page.goto(project.page);
+    await page.fill("#name", name);
+    if (name === "ada") await fits(page, "login");
+    await page.press("#name", "Enter");
+    for (let n = 0; n < taps; n++) await page.click("#tap");
+    await page.getByText(`${name}: ${taps}`).waitFor();
+  }
+  equal(await page.textContent("#board"), "ada: 7bob: 4");
+  await fits(page, "game");
+
+  [page] = await Promise.all([page.waitForEvent("popup"), page.getByRole("link", { name: "Open the console" }).click()]);
+  match(await page.innerText("#caller:has(b)"), /^No token\s+Full access$/);
+  await page.getByLabel("Open a grain").fill("game.Race/lobby");
+  await page.keyboard.press("Enter");
+  await page.getByText('"ada"').waitFor();
+  await fits(page, "console");
+  ok((await page.locator("#view").boundingBox()).y < PHONE.height / 4, "the menu fills a phone's first screen");
+});
+
+test("the React client builds, and passes its own tests", async (t) => {
+  const { dir, gateway } = await startProject(t, "react");
+  const npm = (...args) => run(join(dir, "web"), { VITE_GATEWAY: gateway }, "npm", ...args);
+  await npm("install", "--prefer-offline", "--no-audit", "--no-fund");
+  await npm("run", "build");
+  match(await npm("test"), /Tests +3 passed/);
+  const inNode = `import("@millet/client").then(({ connect }) => console.log(typeof connect))`;
+  match(await run(join(dir, "web"), {}, process.execPath, "--eval", inNode), /^function/);
+});
+
+test("the Godot client passes its own test, with warnings as errors", async (t) => {
+  const { dir, gateway } = await startProject(t, "godot");
+  cpSync("../godot/test/warnings.cfg", join(dir, "godot/override.cfg"));
+  const home = join(dir, ".home");
+  const env = { MILLET_GATEWAY: gateway, XDG_CONFIG_HOME: home, XDG_DATA_HOME: home, XDG_CACHE_HOME: home };
+  const godot = (...args) => run(dir, env, process.env.GODOT, "--path", "godot", "--headless", "--no-header", ...args);
+  await godot("--import");
+  equal((await godot("test.tscn")).trim(), "passed");
+});
