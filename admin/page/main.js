@@ -48,6 +48,13 @@ const NAVIGATION = [
   ["audit", "Audit", "M5 3h14v18H5zM9 8h6M9 12h6M9 16h3"],
 ];
 const PAGE_ICON = "M3 4h18v16H3zM3 9h18M9 9v11";
+/** What each permission or role allows. Its own name, such as `destroy`, would read as a warning. */
+const ACCESS = new Map([
+  ["support", "Support pages only"],
+  ["view", "Read-only access"],
+  ["operate", "Operator's access"],
+  ["destroy", "Full access"],
+]);
 
 /** The views of the program's own pages, by `pages/NAME`. @type {Map<string, View>} */
 const programViews = new Map();
@@ -73,6 +80,9 @@ function show() {
     return h("a", { href: address(to), "aria-current": [name, `${name}s`].includes(to) && "page" }, icon, title);
   });
   update(byId("nav"), links);
+  // On a phone the menu is one row that scrolls.
+  const current = byId("nav").querySelector("[aria-current]")?.getBoundingClientRect();
+  if (current) byId("nav").scrollLeft += current.left + (current.width - innerWidth) / 2;
   const build = programViews.get(name) ?? (session.caller && VIEWS.get(name));
   const content = build?.(Object.fromEntries(new URLSearchParams(query)));
   replace(view, content ?? heading("No such view", link(`Go to the ${homeTitle.toLowerCase()}`, home)));
@@ -136,11 +146,12 @@ async function enter() {
     return;
   }
   session.pages = token.pages;
+  const permission = lastWord(session.caller?.permission ?? token.role);
   const who = h(
     "p",
-    {},
+    { title: `Permission: ${permission}` },
     h("b", {}, token.name || (session.token() ? "Unnamed token" : "No token")),
-    `Permission: ${lastWord(session.caller?.permission ?? token.role)}`,
+    ACCESS.get(permission) ?? `Permission: ${permission}`,
   );
   forgetStatus();
   document.body.className = "entered";
