@@ -14,6 +14,12 @@ use crate::{
 };
 
 const CONTENTS: &str = "docs/SUMMARY.md";
+/// The book's settings and theme, each with the place where mdBook looks for it.
+const SETTINGS: [(&str, &str); 3] = [
+    ("docs/book.toml", "book.toml"),
+    ("docs/theme/millet.css", "docs/theme/millet.css"),
+    ("admin/page/icon.svg", "theme/favicon.svg"),
+];
 
 /// Builds the book, and prints its broken links; true if it has none.
 pub fn run(root: &Path) -> Result<bool> {
@@ -25,7 +31,9 @@ pub fn run(root: &Path) -> Result<bool> {
     for path in tree.keys().filter(|path| is_picture(path)) {
         write(&dir.join("src").join(path), &fs::read(root.join(path))?)?;
     }
-    fs::copy(root.join("docs/book.toml"), dir.join("book.toml")).context("docs/book.toml")?;
+    for (from, to) in SETTINGS {
+        write(&dir.join(to), &fs::read(root.join(from)).context(from)?)?;
+    }
 
     let built = succeeds(tool(root, "mdbook").arg("build").arg(&dir));
     ensure!(built.context("cannot run mdbook; .ci/install installs it")?, "mdbook has failed");
