@@ -24,6 +24,16 @@ function loseAnswer(net, text, then) {
   };
 }
 
+/** A way to a gateway whose heartbeat is 3 s. Clients are told 1 s, so they doubt a connection well before its end. */
+async function withLateHeartbeats({ proxy, gateway }) {
+  const net = await proxy(await gateway({ MILLET_NODE_CLIENT_HEARTBEAT_MS: "3000" }));
+  net.cutsAt = (bytes) => {
+    if (bytes.includes('"heartbeat":3')) bytes.write('"heartbeat":1', bytes.indexOf('"heartbeat":3'));
+    net.hasBeaten ||= bytes.includes("\x03\0\0\x01\x01");
+  };
+  return net;
+}
+
 export const cases = {
   async "repeats: a lost answer is repeated before the grain's next request, and once runs once"({ join, proxy }) {
     for (const [method, log] of [["buy", "first"], ["set", "first first"]]) {
@@ -52,6 +62,25 @@ export const cases = {
     await me.sees(OWN, await show(me, "mover", "moved"));
     deepEqual([(await me.call("Player.log")).slice(1), me.heard()], [numbers(count), numbers(count)]);
     deepEqual([me.states, me.errors], [["online"], []]);
+  },
+
+  async "resumes: a request after a silence of two heartbeats waits for the next connection"({ join, ...stage }) {
+    const net = await withLateHeartbeats(stage);
+    const me = await join("stander", net);
+    // Like a game that stands still, the client answers no heartbeat, and does not see that the gateway has dropped it.
+    net.silence();
+    await until(() => net.ends === net.dials);
+    const written = me.call("Player.write", { text: "after the load", after_ms: 0 });
+    await me.do("status").then(net.cut);
+    await written;
+    deepEqual(await me.call("Player.log"), ["joined 1", "after the load"]);
+  },
+
+  async "resumes: a request after a silence leaves when the old connection has answered"({ join, ...stage }) {
+    const net = await withLateHeartbeats(stage);
+    const me = await join("doubter", net);
+    await until(() => net.hasBeaten);
+    deepEqual([await me.call("Player.log"), net.dials], [["joined 1"], 1]);
   },
 
   async "resumes: an overdue answer finds a dead connection"({ join, proxy }) {
@@ -309,6 +338,29 @@ export const cases = {
     await Promise.all([second.hears("2"), outboxHas(sender, "flo", 0)]);
     deepEqual([first.heard(), second.heard(), second.events[0]], [["0", "1"], ["1", "2"], first.events[1]]);
     ok(second.events[0].id);
+  },
+
+  async "confirmed pushes: an overdue handler is reported and holds up no other, and its late end counts"({ join, node }) {
+    const me = await join("idler", node, { hangsAt: "0", handlerTimeout: 50 });
+    await give(me, "idler", numbers(3));
+    await me.hears("2").then(() => outboxHas(me, "idler", 1));
+    await give(me, "idler", ["3"]);
+    await me.hears("3");
+    await me.do("release");
+    await outboxHas(me, "idler", 0);
+    deepEqual([me.heard(), me.errors], [numbers(4), ["stuck_handler"]]);
+  },
+
+  async "confirmed pushes: one whose overdue handler is removed comes again"({ join, node }) {
+    const me = await join("unmounter", node, { hangsAt: "prize", handlerTimeout: 50 });
+    await give(me, "unmounter", ["prize"]);
+    await until(() => me.errors.includes("stuck_handler"));
+    await me.do("unlisten");
+    await me.do("listen", { event: "gift", stream: "" });
+    await until(() => me.events.length === 2);
+    await me.do("release");
+    await outboxHas(me, "unmounter", 0);
+    deepEqual(me.events, [me.events[0], me.events[0]]);
   },
 
   async "confirmed pushes: one without a handler holds up no other; a throw and an expiry are reported"({ join }) {

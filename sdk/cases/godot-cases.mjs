@@ -9,7 +9,7 @@ import { godot } from "./godot.mjs";
 import { Player } from "./player.mjs";
 
 /** What the cases make the engine log. It never frees the callers of a handler that never returns. */
-export const EXPECTED = /TLS handshake error|Expected 0 argument| at exit/;
+export const EXPECTED = /TLS handshake error|expected 0 argument| at exit/;
 
 const OWN = "test.Till.own";
 const give = (by, to, texts, event = "gift") => by.call("Till.give", { to, event, texts, seconds: 3600 });
@@ -108,6 +108,11 @@ export const godotCases = {
     await until(() => me.states.length === 3);
     equal((await me.call("Player.repeat", { text: "x".repeat(60_000), times: 10, fails: false })).length, 600_000);
     equal((await me.do("status")).session, 1);
+  },
+
+  async "sockets: in Firefox a try within the delay of a failed address has a path of its own"({ sdk }) {
+    const [before, during, after] = await sdk.do("dial_in_firefox", "wss://play.example/eu/?a=/b");
+    deepEqual([before, during.replace(/\d+/, "N"), after], ["wss://play.example/eu/?a=/b", "wss://play.example/eu/retry-N?a=/b", before]);
   },
 
   async "types: generated routes, events and views work, and wrong arguments are refused"({ join }) {

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { token, until } from "../typescript/test/rig.js";
 
 /** Patient, so that a busy machine does not look like a dead network. */
-const DEFAULTS = { version: "2.0", patience: 20_000, timeout: 120_000, hears: ["note", "voice", "gift"] };
+const DEFAULTS = { version: "2.0", patience: 20_000, timeout: 120_000, handlerTimeout: 120_000, hears: ["note", "voice", "gift"] };
 
 export class Player {
   /** `online`, `resuming`, or why it has gone offline. */

@@ -16,14 +16,15 @@ const plain = (body) => (body instanceof Uint8Array ? Buffer.from(body).toString
 const native = (it) => ({ ...it, id: BigInt(it.id), change: BigInt(it.change), single: +it.single, double: it.double && +it.double });
 
 function open(tell) {
-  const [life, views, seen] = [new AbortController(), {}, new Set()];
-  let me, storage, hangsAt;
+  const [life, views, seen, removers] = [new AbortController(), {}, new Set(), []];
+  let me, storage, hangsAt, release;
+  const released = new Promise((resolve) => (release = resolve));
   let tokensAsked = 0;
 
   async function hear(event, stream, id) {
     const body = event.text ?? plain(event);
     tell("events", { stream, body, id });
-    if (body === hangsAt) await new Promise(() => {});
+    if (body === hangsAt) await released;
     if (body === "close") await me.close();
     if (body === "throw") throw new Error("thrown");
     if (!seen.has(body) && seen.add(body)) await firstTime[body]?.();
@@ -55,7 +56,7 @@ function open(tell) {
       me.on("state", (state, why) => tell("states", state === "offline" ? why.error : state));
       me.on("gap", ({ stream }) => tell("events", { stream, body: "gap" }));
       me.onRooms((rooms) => tell("rooms", rooms));
-      for (const event of hears) me.on(event, hear);
+      for (const event of hears) removers.push(me.on(event, hear));
     },
     request: ({ route, args, ...options }) =>
       me.request(route, typeof args === "string" ? Buffer.from(args, "base64") : args, options).then(plain),
@@ -66,6 +67,10 @@ function open(tell) {
     },
     status: () => ({ user: me.user ?? null, session: me.session, url: me.url, tokensAsked }),
     listen: ({ event, stream }) => me.room(stream).on(event, hear),
+    /** Removes the handlers that `connect` has added. */
+    unlisten: () => removers.forEach((remove) => remove()),
+    /** The handlers that hang at `hangsAt` go on, and later ones do not hang. */
+    release: () => release(),
     watch(name) {
       views[name] = view(me, name).subscribe((state) => tell("views", { ...state, name, error: state.error?.error }));
     },

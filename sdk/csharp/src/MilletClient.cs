@@ -50,7 +50,7 @@ namespace Millet
         {
             this.addresses = addresses.DefaultIfEmpty("").ToArray();
             settings = options?.Copy() ?? new ClientOptions();
-            loop = new Loop(settings.OnError);
+            loop = new Loop(settings);
             try
             {
                 if (settings.SavedSession is { Length: > 0 } saved) session = Session.Restore(saved);
@@ -60,7 +60,7 @@ namespace Millet
                 loop.Report(new MilletException("bad_options", "the saved session is damaged, and is ignored", cause: error));
             }
             (calls, handlers, watches) = (new Calls(loop), new Handlers(loop), new Watches(loop));
-            confirmed = new Confirmed(loop, session, handlers);
+            confirmed = new Confirmed(loop, session, handlers, Loop.Limit(settings.HandlerTimeout));
             if (settings.Token != null || settings.TokenSource != null) tokens = new Tokens(settings, loop);
             else if (settings.Relogin != null) relogin = new Relogin(settings.Relogin, loop);
         }
@@ -114,6 +114,7 @@ namespace Millet
                 isPolling = true;
                 try
                 {
+                    loop.Owners.Poll();
                     loop.RunCallbacks();
                     PollLinks();
                     watches.Poll();
@@ -155,7 +156,7 @@ namespace Millet
         /// <summary>Hears a typed event. One that cannot be read is reported as <c>bad_event</c>, and is not acknowledged.</summary>
         public IDisposable On<T>(EventType<T> type, Action<Push<T>> handler, string? stream = null)
         {
-            return On(type, Run, stream);
+            return Listen(type, Run, stream, handler);
 
             Task Run(Push<T> push)
             {
@@ -165,14 +166,8 @@ namespace Millet
         }
 
         /// <summary>Hears a typed event. A confirmed push is acknowledged when the handler's task has ended.</summary>
-        public IDisposable On<T>(EventType<T> type, Func<Push<T>, Task> handler, string? stream = null)
-        {
-            lock (loop.Gate)
-            {
-                confirmed.OnHandler(type.Name);
-                return handlers.Add(type.Name, stream, push => Read(type, push) is { } typed ? handler(typed) : null);
-            }
-        }
+        public IDisposable On<T>(EventType<T> type, Func<Push<T>, Task> handler, string? stream = null) =>
+            Listen(type, handler, stream, handler);
 
         /// <summary>Watches the view <c>Interface.method</c> or <c>Interface/key.method</c>, also before the login.</summary>
         public View<JsonValue> Watch(string name, Action<View<JsonValue>>? changed = null) => Watch(name, value => value, changed);
@@ -214,6 +209,18 @@ namespace Millet
                 steps?.Dispose();
             }
             Poll();
+        }
+
+        /// <summary>The handler ends with the object of <paramref name="given"/>, which is the game's own delegate.</summary>
+        private IDisposable Listen<T>(EventType<T> type, Func<Push<T>, Task> handler, string? stream, Delegate given)
+        {
+            lock (loop.Gate)
+            {
+                confirmed.OnHandler(type.Name);
+                var entry = handlers.Add(type.Name, stream, push => Read(type, push) is { } typed ? handler(typed) : null);
+                loop.Owners.Add(entry, given);
+                return entry;
+            }
         }
 
         private Task<T> Request<T>(string route, byte[] args, bool isBinary, Func<byte[], T> read, CallOptions? options)

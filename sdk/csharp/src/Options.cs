@@ -32,6 +32,9 @@ namespace Millet
         /// <summary>When an answer is overdue and a ping is sent, which gets twice as long. Default: 2 s.</summary>
         public TimeSpan Patience { get; set; } = TimeSpan.FromSeconds(2);
 
+        /// <summary>How long other confirmed pushes wait for the handlers of one. Default: 30 s.</summary>
+        public TimeSpan HandlerTimeout { get; set; } = TimeSpan.FromSeconds(30);
+
         /// <summary>Whether requests to <c>once</c> and <c>idempotent</c> methods are repeated. Default: true.</summary>
         public bool Repeat { get; set; } = true;
 
@@ -43,6 +46,9 @@ namespace Millet
 
         /// <summary>Begins a connection. Default: .NET's <c>ClientWebSocket</c>, or the browser's WebSocket in Unity's WebGL.</summary>
         public Func<Uri, ITransport> Transport { get; set; } = Dial;
+
+        /// <summary>Whether this is an object that the engine has destroyed.</summary>
+        internal Func<object, bool>? IsDestroyed { get; set; }
 
         internal ClientOptions Copy() => (ClientOptions)MemberwiseClone();
 

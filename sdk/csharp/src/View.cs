@@ -20,6 +20,7 @@ namespace Millet
         {
             (this.loop, this.watches, Name, this.read, this.changed) = (loop, watches, name, read, changed);
             watches.Subscribe(name, Show);
+            loop.Owners.Add(this, changed);
         }
 
         /// <summary><c>Interface.method</c> or <c>Interface/key.method</c>.</summary>
@@ -43,6 +44,7 @@ namespace Millet
             lock (loop.Gate)
             {
                 if (!isDisposed) watches.Unsubscribe(Name, Show);
+                loop.Owners.Remove(this);
                 isDisposed = true;
             }
         }

@@ -13,6 +13,8 @@ namespace Millet.Tests
         private readonly Dictionary<string, View<JsonValue>> views = new();
         private readonly HashSet<string> seen = new();
         private readonly List<JsonValue> kept = new();
+        private readonly List<IDisposable> listeners = new();
+        private readonly TaskCompletionSource<bool> released = new();
         private readonly MilletClient me;
         private readonly JsonValue options;
         private readonly long number;
@@ -33,13 +35,14 @@ namespace Millet.Tests
                 Compression = options["compression"].IsTrue,
                 Timeout = TimeSpan.FromMilliseconds(options["timeout"].AsDouble()),
                 Patience = TimeSpan.FromMilliseconds(options["patience"].AsDouble()),
+                HandlerTimeout = TimeSpan.FromMilliseconds(options["handlerTimeout"].AsDouble()),
                 OnError = error => Tell("errors", Program.Describe(error)["error"]),
             });
             me.StateChanged += (state, why) =>
                 Tell("states", state switch { ClientState.Online => "online", ClientState.Resuming => "resuming", _ => why!.Error });
             me.Gap += stream => Tell("events", JsonValue.Object(("stream", stream), ("body", "gap")));
             me.RoomsChanged += rooms => Tell("rooms", JsonValue.List(rooms, room => room));
-            foreach (var name in options["hears"].Values) me.On(name.AsString(), HearAsync);
+            foreach (var name in options["hears"].Values) listeners.Add(me.On(name.AsString(), HearAsync));
         }
 
         public void Frame()
@@ -63,6 +66,12 @@ namespace Millet.Tests
                     return JsonValue.Object(("user", me.User), ("session", me.SessionNumber), ("url", me.Address), ("tokensAsked", tokensAsked));
                 case "listen":
                     me.On(args["event"].AsString(), HearAsync, args["stream"].Text);
+                    break;
+                case "unlisten":
+                    listeners.ForEach(listener => listener.Dispose());
+                    break;
+                case "release":
+                    released.SetResult(true);
                     break;
                 case "watch":
                     views[args.AsString()] = me.Watch(args.AsString(), view => Tell("views", JsonValue.Object(
@@ -130,7 +139,7 @@ namespace Millet.Tests
         {
             var body = push.Bytes.IsEmpty ? push.Body.Text ?? push.Body["text"].AsString() : Convert.ToBase64String(push.Bytes.Span);
             Tell("events", JsonValue.Object(("stream", push.Stream), ("body", body), ("id", push.Id)));
-            if (body == options["hangsAt"].Text) await new TaskCompletionSource<bool>().Task;
+            if (body == options["hangsAt"].Text) await released.Task;
             while (body == options["asksAt"].Text) await me.RequestAsync("test.Player.log");
             if (body == "cancel") throw new OperationCanceledException("canceled");
             if (body == "close") await me.CloseAsync();

@@ -27,7 +27,8 @@ namespace Millet
 
         /// <summary>
         /// Makes a client, which does not connect yet, and disposes of the one before. Errors go to Unity's console,
-        /// unless the options have their own <see cref="ClientOptions.OnError"/>.
+        /// unless the options have their own <see cref="ClientOptions.OnError"/>. A handler or a watch that is a
+        /// script's method ends when that script is destroyed.
         /// </summary>
         /// <exception cref="InvalidOperationException">The component is disabled, or its object is inactive.</exception>
         public MilletClient CreateClient(ClientOptions? options = null)
@@ -39,6 +40,8 @@ namespace Millet
             }
             options = options?.Copy() ?? new ClientOptions();
             if (options.OnError == ClientOptions.StandardError) options.OnError = error => Debug.LogException(error, this);
+            // Unity's own comparison makes a destroyed object equal to null.
+            options.IsDestroyed = owner => owner is UnityEngine.Object known && known == null;
             var client = new MilletClient(addresses, options);
             Replace(client);
             return client;

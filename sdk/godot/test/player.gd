@@ -1,13 +1,14 @@
 extends Node
 ## The addon as a player of sdk/cases. typescript.mjs there shows what each shared order does.
 
-signal never
+signal released
 
 var tell: Callable
 
 var _me := MilletClient.new()
 var _settings: Dictionary
 var _views: Dictionary[String, MilletView] = {}
+var _listeners: Array[MilletListener] = []
 var _seen := {}
 var _tokens_asked := 0
 
@@ -20,6 +21,7 @@ func do_connect(settings: Dictionary) -> MilletError:
 	options.version = settings.version
 	options.timeout = settings.timeout / 1000.0
 	options.patience = settings.patience / 1000.0
+	options.handler_timeout = settings.handlerTimeout / 1000.0
 	options.compression = settings.get("compression", false)
 	if "tokens" in settings:
 		options.token_source = _next_token
@@ -38,7 +40,7 @@ func do_connect(settings: Dictionary) -> MilletError:
 	_me.gap.connect(func(stream: String) -> void: tell.call("events", {"stream": stream, "body": "gap"}))
 	_me.rooms_changed.connect(func(rooms: PackedStringArray) -> void: tell.call("rooms", rooms))
 	for event: String in settings.hears:
-		_me.on(event, _hear)
+		_listeners.append(_me.on(event, _hear))
 	add_child(_me)
 	return await _me.start(MilletFields.list(settings, "urls"))
 
@@ -66,6 +68,16 @@ func do_status() -> Dictionary:
 
 func do_listen(order: Dictionary) -> void:
 	_me.on(str(order.event), _hear, order.stream)
+
+
+func do_unlisten() -> void:
+	for listener in _listeners:
+		listener.close()
+
+
+func do_release() -> void:
+	_settings.erase("hangsAt")
+	released.emit()
 
 
 func do_watch(view: String) -> void:
@@ -156,7 +168,7 @@ func _hear(push: MilletPush) -> Variant:
 	var body: Variant = push.bytes if push.bytes else (push.json.text if push.json is Dictionary else push.json)
 	tell.call("events", {"stream": push.stream, "body": body, "id": push.id})
 	if str(body) == _settings.get("hangsAt"):
-		await never
+		await released
 	match body:
 		"close":
 			await _me.close()

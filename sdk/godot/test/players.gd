@@ -2,6 +2,7 @@ extends SceneTree
 ## Runs the players of sdk/cases: orders come as lines of the standard input, and answers go to the standard output.
 
 const Player := preload("player.gd")
+const Game := preload("game.gd")
 const Values := preload("values.gd")
 const Person := preload("person.gd")
 
@@ -31,6 +32,8 @@ func _obey(line: String) -> void:
 	var number: int = order[1]
 	if number not in _players:
 		var type: GDScript = {"connect": Player, "open_arena": Person}.get(order[2], Values)
+		if MilletFields.is_true(order[3], "isGame"):
+			type = Game
 		_players[number] = type.new()
 		_players[number].set(&"tell", _tell.bind(number))
 		root.add_child(_players[number])

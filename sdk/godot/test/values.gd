@@ -37,3 +37,13 @@ func do_variants(json: Dictionary) -> Array:
 
 func do_pause_tree(is_paused: bool) -> void:
 	get_tree().paused = is_paused
+
+
+## What is dialed at first, after ten failures, and after a success.
+func do_dial_in_firefox(address: String) -> Array:
+	var dialed := [MilletFirefox.undelayed(address)]
+	for _failure in 10:
+		MilletFirefox.record(address, false)
+	dialed.append(MilletFirefox.undelayed(address))
+	MilletFirefox.record(address, true)
+	return dialed + [MilletFirefox.undelayed(address)]

@@ -22,6 +22,8 @@ export interface Options {
   timeout?: number;
   /** Milliseconds after which an answer is overdue and a ping is sent, which gets twice as long. Default: 2,000. */
   patience?: number;
+  /** Milliseconds for which other confirmed pushes wait for the handlers of one. Default: 30,000. */
+  handlerTimeout?: number;
   /** Whether requests to `once` and `idempotent` methods are repeated through failures. Default: true. */
   repeat?: boolean;
   /** Gets failures that no promise can report: of handlers, renewals, `sendNewest` and the storage. Default: `console.error`. */
@@ -145,6 +147,8 @@ export interface Client<Events = Record<string, any>> {
   on(event: "state", handler: (state: State, why?: MilletError) => unknown): () => void;
   /** Hears of missing events, before the events that follow them. */
   on(event: "gap", handler: (gap: Gap) => unknown): () => void;
+  /** Hears each change of `user`, as after a login by an open method. */
+  on(event: "millet.user", handler: (user: string | undefined) => unknown): () => void;
   /** Hears how many confirmed pushes have expired, or have found the user's outbox full. */
   on(event: "millet.missed", handler: (missed: { expired: number; dropped: number }) => unknown): () => void;
   /**

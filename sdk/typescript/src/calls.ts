@@ -119,7 +119,7 @@ export class Calls {
     if (!first) this.onQuiet?.();
     const link = this.link;
     // Nothing overtakes a request on an older link: its farewell may still hand the request back.
-    if (!link || (first && first.link !== link)) return;
+    if (!link || (first && first.link !== link) || link.checkDoubt()) return;
     // Grains whose later requests wait, so that a repeat keeps its place.
     const held = new Set<string>();
     for (const call of this.open) {

@@ -1,5 +1,6 @@
 // One connection that carries channels: its handshake, its token, and noticing that it is dead.
 
+import { openSocket } from "./firefox.js";
 import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 
 /** Settings of `channels`. */
@@ -52,7 +53,7 @@ export class Carrier {
     url: string,
     private readonly options: ChannelOptions,
   ) {
-    const socket = (this.socket = new (options.WebSocket ?? WebSocket)(url) as WebSocket);
+    const socket = (this.socket = openSocket(url, options.WebSocket));
     this.ready = new Promise((resolve) => (this.admit = resolve));
     this.timer = setInterval(() => this.tick(), options.patience ?? 2000);
     const hello = JSON.stringify({ sys: { millet: { version: 1 } }, user: { version: options.version } });

@@ -5,6 +5,7 @@ import { backoff } from "./backoff.js";
 import { Calls } from "./calls.js";
 import { Confirmed } from "./confirmed.js";
 import { type Failure, MilletError } from "./error.js";
+import { openSocket } from "./firefox.js";
 import { type Handler, Handlers } from "./handlers.js";
 import { Link, type Listener } from "./link.js";
 import { after, tabStorage, watchPage } from "./host.js";
@@ -50,6 +51,7 @@ export class Driver implements Client<any> {
   /** The last token that was refused for a kick. */
   private revoked?: string;
   private toldRooms = "";
+  private toldUser?: string;
   /** Ends the loop's present wait. */
   private wake = () => {};
 
@@ -63,10 +65,10 @@ export class Driver implements Client<any> {
     const key = `millet ${[...urls].sort()}`;
     this.timeout = timeout;
     this.report = (error) => void Promise.resolve(error).then(onError).catch(console.error);
-    this.handlers = new Handlers(this.report, (event) => this.confirmed.listen(event));
+    this.handlers = new Handlers(this.report, (event) => this.confirmed.listen(event), () => this.confirmed.review());
     this.kept = new Session(storage, key, this.report);
     const reader = () => (this.isReplaced ? undefined : this.active);
-    this.confirmed = new Confirmed(reader, this.kept, this.handlers, this.report);
+    this.confirmed = new Confirmed(reader, this.kept, this.handlers, this.report, options.handlerTimeout);
     if (token != null) this.tokens = new Tokens(token, timeout);
     // Vue's `ref` calls methods on a proxy, through which the socket would not work.
     for (const name of ["request", "grain", "watches", "on", "onRooms", "room", "close"] as const) {
@@ -240,7 +242,7 @@ export class Driver implements Client<any> {
     let socket;
     try {
       if (!url) throw "no address";
-      socket = new (this.options.WebSocket ?? WebSocket)(url) as WebSocket;
+      socket = openSocket(url, this.options.WebSocket);
     } catch (error) {
       throw { error: "bad_options", message: `cannot dial ${url}; check it and the option WebSocket: ${error}` };
     }
@@ -253,6 +255,7 @@ export class Driver implements Client<any> {
       push: (route, body, stream) => this.push(link, route, body, stream),
       view: (bytes) => this.views?.take(link, bytes),
       tick: () => {
+        this.calls.pump();
         if (link === this.active) this.tokens?.renewIfDue(link).catch((why) => this.report(new MilletError(why)));
       },
       ended: (why) => this.ended(link, why),
@@ -366,6 +369,7 @@ export class Driver implements Client<any> {
     else if (!route.startsWith("millet.")) this.kept.advance(stream);
     if (route === "millet.session" || route === "millet.rooms") this.tellRooms();
     if (route === "millet.session") this.views?.use(this.active);
+    this.tellUser();
     if (route === "millet.session" || route === "millet.outbox") void this.confirmed.fetch();
     if (route === "millet.limit" || !route.startsWith("millet.")) this.handlers.emit(route, [body, stream], stream);
   }
@@ -426,9 +430,15 @@ export class Driver implements Client<any> {
   }
 
   private setState(state: State, why?: Failure): void {
-    if (state === this.state || this.isOffline) return;
-    this.state = state;
-    this.handlers.emit("millet.state", [state, why && new MilletError(why)]);
+    if (state !== this.state && !this.isOffline) {
+      this.state = state;
+      this.handlers.emit("millet.state", [state, why && new MilletError(why)]);
+    }
+    this.tellUser();
+  }
+
+  private tellUser(): void {
+    if (this.user !== this.toldUser) this.handlers.emit("millet.user", [(this.toldUser = this.user)]);
   }
 
   private tellRooms(): void {

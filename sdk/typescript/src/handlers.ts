@@ -2,8 +2,23 @@
 
 export type Handler = (...args: any[]) => unknown;
 
+interface Entry {
+  handler: Handler;
+  stream?: string;
+  isRemoved?: boolean;
+}
+
+/** The handlers of one event at work. */
+export interface Runs {
+  count: number;
+  /** Those that have not ended. */
+  open: Set<Entry>;
+  /** Never rejects. */
+  ended: Promise<unknown>;
+}
+
 export class Handlers {
-  private readonly all = new Map<string, Set<{ handler: Handler; stream?: string }>>();
+  private readonly all = new Map<string, Set<Entry>>();
   /** What came before the application could register a handler. */
   private held?: (() => void)[] = [];
   private onStart!: () => void;
@@ -13,15 +28,20 @@ export class Handlers {
   constructor(
     private readonly report: (error: unknown) => void,
     private readonly added: (name: string) => void,
+    private readonly removed: () => void,
   ) {}
 
   /** Without a stream, the handler hears all. */
   on(name: string, handler: Handler, stream?: string): () => void {
-    const entry = { handler, stream };
+    const entry: Entry = { handler, stream };
     const entries = this.all.get(name) ?? new Set();
     this.all.set(name, entries.add(entry));
     this.added(name);
-    return () => void entries.delete(entry);
+    return () => {
+      entry.isRemoved = true;
+      entries.delete(entry);
+      this.removed();
+    };
   }
 
   emit(name: string, args: unknown[], stream?: string): void {
@@ -29,16 +49,19 @@ export class Handlers {
     this.held ? this.held.push(run) : run();
   }
 
-  /** Runs the handlers now. Returns a promise for the end of each, which never rejects: `fail` gets what they throw. */
-  run(name: string, args: unknown[], stream?: string, fail = this.report): Promise<void>[] {
+  /** Runs the handlers now. `fail` gets what they throw. */
+  run(name: string, args: unknown[], stream?: string, fail = this.report): Runs {
     const entries = [...(this.all.get(name) ?? [])].filter((entry) => (entry.stream ?? stream) === stream);
-    return entries.map(async (entry) => {
+    const open = new Set(entries);
+    const ends = entries.map(async (entry) => {
       try {
         await entry.handler(...args);
       } catch (error) {
         fail(error);
       }
+      open.delete(entry);
     });
+    return { count: entries.length, open, ended: Promise.all(ends) };
   }
 
   /** Begins to deliver, after the code that follows `await connect()` has run. */

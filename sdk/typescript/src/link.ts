@@ -13,6 +13,8 @@ import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 const PING_TICKS = 4;
 /** A later try gets up to three times as many, for slow networks. */
 const HANDSHAKE_TICKS = 5;
+/** A gateway drops a client that is silent for two heartbeats. The rest is for the way there. */
+const SILENT_HEARTBEATS = 1.5;
 const OFFERS = { version: 1, pieces: true, repeats: true, confirmed: true, binary: true, datagrams: true };
 
 /** Called once: with the answer, or with the link's `end`. */
@@ -55,6 +57,9 @@ export class Link {
   private stream = "";
   private heardAt = Date.now();
   private sentAt = 0;
+  /** After a longer silence of this side, the gateway may have dropped the connection. */
+  private silenceMs = Infinity;
+  private isInDoubt = false;
   private tickedAt = Date.now();
   /** Until a sign of life must have come; 0 if none is awaited. */
   private ticksLeft: number;
@@ -106,6 +111,15 @@ export class Link {
     this.send(packet(Type.Heartbeat, [1]));
   }
 
+  /**
+   * Whether the gateway may have dropped the connection for this side's silence, until it has answered a ping. A request
+   * that was sent meanwhile would end with an unknown outcome.
+   */
+  checkDoubt(): boolean {
+    if (Date.now() - this.sentAt > this.silenceMs) this.send(packet(Type.Heartbeat));
+    return this.isInDoubt;
+  }
+
   /** Ends the session. Resolves after the last answers and the farewell, or after `ms`. */
   logOut(ms: number): Promise<void> {
     return new Promise((resolve) => {
@@ -121,12 +135,15 @@ export class Link {
   }
 
   send(bytes: ArrayBuffer): void {
+    const wasSilent = Date.now() - this.sentAt > this.silenceMs;
+    this.isInDoubt ||= wasSilent;
     this.sentAt = Date.now();
     try {
       this.socket.send(bytes);
     } catch (error) {
       this.close(`has failed: ${error}`);
     }
+    if (wasSilent) this.ping();
   }
 
   private read(message: ArrayBuffer, reader = this.reader): void {
@@ -150,11 +167,14 @@ export class Link {
         this.secret = answer.sys.millet.secret;
         this.binary = answer.sys.millet.binary;
         this.heartbeatMs = answer.sys.heartbeat * 1000;
+        this.silenceMs = SILENT_HEARTBEATS * this.heartbeatMs;
         this.send(packet(Type.Acknowledgement));
         return this.handshake(undefined);
       }
       case Type.Heartbeat:
         if (bytes[0] === 1) this.send(packet(Type.Heartbeat));
+        // Only this answers a ping. Other packets may have waited in the socket since before the silence.
+        else this.isInDoubt = false;
         return this.listener.tick();
       case Type.Data: {
         const message = data(bytes);
@@ -184,7 +204,7 @@ export class Link {
     const isOverdue = oldest && now - Math.max(oldest.at, this.heardAt) >= this.patience;
     const hasSlept = Math.abs(now - this.tickedAt) > 2 * this.patience;
     this.tickedAt = now;
-    if (isOverdue || hasSlept || now - this.heardAt > this.heartbeatMs + this.patience) this.ping();
+    if (isOverdue || hasSlept || this.isInDoubt || now - this.heardAt > this.heartbeatMs + this.patience) this.ping();
     this.listener.tick();
   }
 

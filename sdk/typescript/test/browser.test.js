@@ -45,6 +45,11 @@ async function tab(t, user, url, options) {
   return { page, enter, hears, push: (text) => friend.grain(Player).push({ user, text }) };
 }
 
+function addShelf(page) {
+  const { outputFiles } = buildSync({ entryPoints: ["test/shelf.js"], bundle: true, globalName: "shelf", write: false });
+  return page.addScriptTag({ content: outputFiles[0].text });
+}
+
 describe("in Chromium", { concurrency: 3 }, () => {
   after(async () => {
     await Promise.all([friend.close(), browser.close()]);
@@ -117,8 +122,7 @@ describe("in Chromium", { concurrency: 3 }, () => {
     const complaints = [];
     page.on("pageerror", (error) => complaints.push(error));
     page.on("console", (line) => line.type() === "error" && !line.text().includes("WebSocket") && complaints.push(line.text()));
-    const { outputFiles } = buildSync({ entryPoints: ["test/shelf.js"], bundle: true, globalName: "shelf", write: false });
-    await page.addScriptTag({ content: outputFiles[0].text });
+    await addShelf(page);
     const till = friend.grain({ name: "test.Till" }, "react");
     const show = (counts) => till.show({ json: JSON.stringify(Object.entries(counts).map(([id, count]) => ({ id, count }))) });
     const draws = async (text, rows) => {
@@ -143,6 +147,23 @@ describe("in Chromium", { concurrency: 3 }, () => {
     await page.evaluate("shelf.render(null)");
     const left = await page.evaluate("['test.Till.own', 'test.Till/x.shared'].map((name) => shelf.view(me, name).read())");
     deepEqual([left, complaints], [[{ isCurrent: false }, { isCurrent: false }], []]);
+  });
+
+  test("React draws the user and the state, through a login by an open method, an outage and a logout", async (t) => {
+    const net = await network(t, node);
+    const { page } = await tab(t, "nobody", net.url, { token: undefined });
+    const shows = (text) => until(async () => (await page.textContent("main")) === text);
+    await addShelf(page);
+    equal(await page.evaluate("shelf.renderBadge(null)"), "undefined resuming");
+    equal(await page.evaluate("shelf.renderBadge(me)"), "undefined online");
+    await page.evaluate(() => me.request("test.Player.sign_in", { user: "hooked", password: "secret" }));
+    await shows("hooked online");
+    net.down();
+    await shows("hooked resuming");
+    net.up();
+    await shows("hooked online");
+    await page.evaluate(() => me.close());
+    await shows("undefined offline");
   });
 
   test("a page whose origin is not listed is not let in, and the error names the setting", async (t) => {

@@ -10,11 +10,11 @@ import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
 import { program, scratch } from "./rig.js";
 
-test("no build is over 10 KB gzipped, and there is no dependency", (t) => {
+test("no build is over 11 KB gzipped, and there is no dependency", (t) => {
   for (const file of ["millet.js", "esm/index.js", "cjs/index.js"]) {
     const bytes = gzipSync(readFileSync(`dist/${file}`)).length;
     t.diagnostic(`${file}: ${bytes} bytes`);
-    ok(bytes <= 10_000);
+    ok(bytes <= 11_000);
   }
   equal(JSON.parse(readFileSync("package.json")).dependencies, undefined);
   ok(!readFileSync("package-lock.json").includes('"resolved"'), "the lock file names a registry");
@@ -33,8 +33,9 @@ test("WebTransport adds under 5 KB to a page, and every build has it", () => {
   ok(runInNewContext(script).webTransport && createRequire(import.meta.url)("@millet/client/webtransport").sendNewest);
 });
 
-test("the samples have the current build", () => {
-  for (const copy of ["chat/page/millet.js", "arena/page/sdk/millet.js", "arena/page/sdk/millet-views.js"]) {
+test("the samples and the template have the current build", () => {
+  const folders = ["arena/page/sdk", "../ctl/templates/game/web"];
+  for (const copy of ["chat/page/millet.js", ...folders.flatMap((folder) => [`${folder}/millet.js`, `${folder}/millet-views.js`])]) {
     ok(readFileSync(`dist/${basename(copy)}`).equals(readFileSync(`../../samples/${copy}`)), "run: npm run sample");
   }
 });

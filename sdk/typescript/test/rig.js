@@ -105,21 +105,28 @@ export async function network(t, node) {
     const far = net.connect({ port: new URL(node.url).port, host: new URL(node.url).hostname, noDelay: true });
     const pair = { near, far, isSilent: false };
     pairs.push(pair);
+    far.on("close", () => proxy.ends++);
     for (const [from, to] of [[near, far], [far, near]]) {
       from.on("data", (bytes) => pair.isSilent || (proxy.cutsAt?.(bytes) ? proxy.cut() : to.write(bytes)));
       from.on("close", () => pair.isSilent || to.end()).on("error", () => {});
     }
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
   const proxy = {
-    url: `ws://127.0.0.1:${server.address().port}`,
+    url: `ws://127.0.0.1:${port}`,
     dials: 0,
+    /** How many connections to the node have ended, also silent ones. */
+    ends: 0,
     /** Breaks the present connections. */
     cut: () => pairs.splice(0).forEach(({ near, far }) => (near.destroy(), far.destroy())),
     /** The present connections carry nothing any more, and neither end is told. */
     silence: () => pairs.forEach((pair) => (pair.isSilent = true)),
     down: () => ((proxy.isDown = true), proxy.cut()),
     up: () => (proxy.isDown = false),
+    /** Closes the port, as while a proxy restarts, until `accept`. */
+    refuse: () => (server.close(), proxy.cut()),
+    accept: () => once(server.listen(port, "127.0.0.1"), "listening"),
   };
   t.after(() => (server.close(), proxy.cut()));
   return proxy;

@@ -1,7 +1,7 @@
 // The React application of browser.test.js. It logs each row that is drawn.
 /* global document */
 
-import { useView } from "@millet/client/react";
+import { useConnectionState, useUser, useView } from "@millet/client/react";
 import { view } from "@millet/client/views";
 import { StrictMode, createElement as h, memo } from "react";
 import { flushSync } from "react-dom";
@@ -25,5 +25,14 @@ function Shelf({ me, name }) {
 /** Returns the text of the first frame. */
 export function render(props) {
   flushSync(() => root.render(h(StrictMode, null, props && h(Shelf, props))));
+  return document.body.textContent;
+}
+
+function Badge({ me }) {
+  return `${useUser(me)} ${useConnectionState(me)}`;
+}
+
+export function renderBadge(me) {
+  flushSync(() => root.render(h(StrictMode, null, h(Badge, { me }))));
   return document.body.textContent;
 }

@@ -125,6 +125,7 @@ const CLIENTS: &[Step] = &[
     step("sdk", "cd sdk/typescript && npm test"),
     step("csharp", "sdk/csharp/check"),
     step("godot", "sdk/godot/check"),
+    step("templates", "ctl/tests/clients/check"),
     step("pomelo", "sdk/foreign/run"),
     step("players", r#""$BUILT/realm" players --clients 20 --no-time-limits --json"#),
     step("logins", r#""$BUILT/realm" logins --races 100 --json"#),
@@ -266,6 +267,7 @@ const LONG: &[Step] = &[
         "whole-godot",
         "(cd sdk/typescript && npm ci --no-audit --no-fund --loglevel=error) && sdk/godot/check long",
     ),
+    long("firefox", "cd sdk/typescript && npm ci --no-audit --no-fund --loglevel=error && npm run firefox"),
     long_of(
         &["millet-raft-meta"],
         "all-storage",

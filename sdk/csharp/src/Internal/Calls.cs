@@ -66,6 +66,7 @@ namespace Millet.Internal
         {
             // Nothing overtakes a request on an older link: its farewell may still hand the request back (E24).
             if (Link is not { End: null } link || (sent.Count > 0 && sent[0].Link != link)) return;
+            if (open.Count == 0 || link.CheckDoubt()) return;
             var now = loop.Now;
             held.Clear();
             foreach (var call in open)

@@ -5,7 +5,6 @@ namespace Millet.Internal
     using System;
     using System.Collections.Generic;
     using System.Linq;
-    using System.Threading.Tasks;
 
     /// <summary>Fetches confirmed pushes, runs the handlers of one at a time, and acknowledges with the next fetch (E19).</summary>
     internal sealed class Confirmed
@@ -17,11 +16,16 @@ namespace Millet.Internal
         private const int MaxSkipped = 128;
         /// <summary>The first and the longest wait before a push is offered again, and the shortest that a handler can ask for.</summary>
         private const double RetryMs = 1000, MaxRetryMs = 60_000, MinRetryMs = 100;
+        /// <summary>A fetch brings no more pushes. Beyond this the oldest overdue one is forgotten, so it may come again.</summary>
+        private const int MaxOverdue = 128;
 
         /// <summary>Events without a handler, or whose first push waits for a retry. They stay in the outbox.</summary>
         private readonly HashSet<string> skip = new();
         /// <summary>By event: its next wait, and when the present one ends.</summary>
         private readonly Dictionary<string, (double Ms, double At)> retries = new();
+        /// <summary>Pushes that the others wait for no longer. Each stays in the outbox, and is settled when a fetch brings it.</summary>
+        private readonly List<Overdue> overdue = new();
+        private readonly double handlerTimeoutMs;
         private readonly Loop loop;
         private readonly Session session;
         private readonly Handlers handlers;
@@ -30,16 +34,17 @@ namespace Millet.Internal
         /// <summary>The push whose handlers run, and the link that brought it.</summary>
         private (string Id, string Name, Link? Link)? showing;
         /// <summary>Their tasks; null until each has returned one.</summary>
-        private List<Task>? runs;
+        private List<HandlerRun>? runs;
+        private double overdueAt;
         private bool isDue;
         private bool isFetching;
         private int failures;
         private double retryAt;
 
-        public Confirmed(Loop loop, Session session, Handlers handlers) =>
-            (this.loop, this.session, this.handlers) = (loop, session, handlers);
+        public Confirmed(Loop loop, Session session, Handlers handlers, double handlerTimeoutMs) =>
+            (this.loop, this.session, this.handlers, this.handlerTimeoutMs) = (loop, session, handlers, handlerTimeoutMs);
 
-        private bool HasEnded => runs?.TrueForAll(run => run.IsCompleted) == true;
+        private bool HasEnded => runs?.TrueForAll(run => run.Task.IsCompleted) == true;
 
         /// <summary>Begins again on another link. Another device may have handled the rest of the batch meanwhile.</summary>
         public void Use(Link? active)
@@ -68,8 +73,12 @@ namespace Millet.Internal
 
         public void Poll()
         {
-            if (!TryFinish()) return;
+            if (!TryFinish() && !TrySetAside()) return;
             EndWait();
+            foreach (var push in overdue)
+            {
+                if (!push.HasEnded && push.Runs.TrueForAll(run => run.TryEnd())) push.HasEnded = isDue = true;
+            }
             if (batch.Count > 0) loop.PostLocked(ShowBatch);
             else if (link != null && isDue && !isFetching && loop.Now >= retryAt) Fetch(link);
         }
@@ -83,11 +92,11 @@ namespace Millet.Internal
             _ => RetryCause(error.InnerException),
         };
 
-        private Exception? RetryCause() => runs!.Select(run => RetryCause(run.Exception)).FirstOrDefault(cause => cause != null);
+        private Exception? RetryCause() => runs!.Select(run => RetryCause(run.Task.Exception)).FirstOrDefault(cause => cause != null);
 
         /// <summary>Whatever a handler has thrown, the end of its connection may have caused it (C3).</summary>
         private bool MustComeAgain(Link? from) =>
-            !runs!.TrueForAll(run => run.IsCompletedSuccessfully) && (from != link || RetryCause() != null);
+            !runs!.TrueForAll(run => run.Task.IsCompletedSuccessfully) && (from != link || RetryCause() != null);
 
         private JsonValue Arguments() =>
             JsonValue.Object(("handled", JsonValue.List(session.Handled, id => id)), ("skip", JsonValue.List(skip, name => name)));
@@ -120,7 +129,13 @@ namespace Millet.Internal
             {
                 var push = batch[0];
                 batch.RemoveAt(0);
-                (showing, runs) = ((push.Id!, push.Name, link), null);
+                if (overdue.Find(other => other.Push.Id == push.Id) is { } earlier)
+                {
+                    // Its dialog may still be open, so it is not shown again.
+                    if (earlier.HasEnded && overdue.Remove(earlier)) (showing, runs) = (earlier.Push, earlier.Runs);
+                    continue;
+                }
+                (showing, runs, overdueAt) = ((push.Id!, push.Name, link), null, loop.Now + handlerTimeoutMs);
                 runs = handlers.Run(push);
                 if (runs.Count > 0) continue;
                 if (push.Name == "millet.missed")
@@ -144,11 +159,24 @@ namespace Millet.Internal
             {
                 // Another link fetches it at once.
                 if (push.Link == link) Postpone(push.Name);
+                else batch.Clear();
+                isDue |= push.Link != link;
                 return true;
             }
             session.Handled.Add(push.Id);
             retries.Remove(push.Name);
             isDue = true;
+            return true;
+        }
+
+        /// <summary>Lets the other pushes go on, if the present one's handlers are overdue.</summary>
+        private bool TrySetAside()
+        {
+            if (showing is not { } push || runs == null || loop.Now < overdueAt) return false;
+            Report("stuck_handler", $"go on without a handler of {push.Name} that has not ended");
+            if (overdue.Count == MaxOverdue) overdue.RemoveAt(0);
+            overdue.Add(new Overdue(push, runs));
+            (showing, isDue) = (null, true);
             return true;
         }
 
@@ -186,5 +214,14 @@ namespace Millet.Internal
         }
 
         private void Report(string error, string what) => loop.Report(new MilletException(error, $"confirmed pushes {what}"));
+
+        private sealed class Overdue
+        {
+            public Overdue((string Id, string Name, Link? Link) push, List<HandlerRun> runs) => (Push, Runs) = (push, runs);
+
+            public (string Id, string Name, Link? Link) Push { get; }
+            public List<HandlerRun> Runs { get; }
+            public bool HasEnded { get; set; }
+        }
     }
 }

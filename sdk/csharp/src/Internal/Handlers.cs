@@ -6,6 +6,23 @@ namespace Millet.Internal
     using System.Collections.Generic;
     using System.Threading.Tasks;
 
+    /// <summary>One call of a handler.</summary>
+    internal sealed class HandlerRun
+    {
+        private readonly Func<bool> isRemoved;
+
+        public HandlerRun(Task task, Func<bool> isRemoved) => (Task, this.isRemoved) = (task, isRemoved);
+
+        public Task Task { get; private set; }
+
+        /// <summary>For an overdue call: if its handler is removed, it counts as having asked for a retry.</summary>
+        public bool TryEnd()
+        {
+            if (!Task.IsCompleted && isRemoved()) Task = Task.FromException(new RetryLaterException());
+            return Task.IsCompleted;
+        }
+    }
+
     /// <summary>The game's handlers of events. What one throws reaches neither the others nor the connection.</summary>
     internal sealed class Handlers
     {
@@ -21,24 +38,24 @@ namespace Millet.Internal
             return entries[^1];
         }
 
-        /// <summary>Runs the handlers, from a locked callback. Returns the task of each that took the event.</summary>
-        public List<Task> Run(RawPush push)
+        /// <summary>Runs the handlers, from a locked callback. Returns the call of each that took the event.</summary>
+        public List<HandlerRun> Run(RawPush push)
         {
-            var runs = new List<Task>();
+            var runs = new List<HandlerRun>();
             foreach (var entry in entries.FindAll(entry => entry.Hears(push.Name, push.Stream)))
             {
+                Task? task = null;
                 try
                 {
-                    Task? run = null;
-                    if (entry.Handler is { } handler) loop.Unlocked(() => run = handler(push));
-                    if (run != null) runs.Add(run);
+                    if (entry.Handler is { } handler) loop.Unlocked(() => task = handler(push));
                 }
                 catch (Exception error)
                 {
-                    runs.Add(Task.FromException(error));
+                    task = Task.FromException(error);
                 }
+                if (task != null) runs.Add(new HandlerRun(task, () => entry.Handler == null));
             }
-            foreach (var run in runs) loop.Observe(run, isConfirmed: push.Id != null);
+            foreach (var run in runs) loop.Observe(run.Task, isConfirmed: push.Id != null);
             return runs;
         }
 
@@ -60,6 +77,7 @@ namespace Millet.Internal
                 lock (owner.loop.Gate)
                 {
                     owner.entries.Remove(this);
+                    owner.loop.Owners.Remove(this);
                     Handler = null;
                 }
             }

@@ -31,6 +31,8 @@ namespace Millet.Internal
         private const int PingTicks = 4;
         /// <summary>A later try gets up to three times as many, for slow networks.</summary>
         private const int HandshakeTicks = 5;
+        /// <summary>A gateway drops a client that is silent for two heartbeats. The rest is for the way there.</summary>
+        private const double SilentHeartbeats = 1.5;
 
         private readonly Dictionary<int, (double At, Answer Answer)> asked = new();
         private readonly PacketReader reader = new();
@@ -45,6 +47,7 @@ namespace Millet.Internal
         private double heardAt;
         private double sentAt;
         private double tickedAt;
+        private bool isInDoubt;
         /// <summary>Until a sign of life must have come; 0 if none is awaited.</summary>
         private int ticksLeft;
 
@@ -78,6 +81,18 @@ namespace Millet.Internal
 
         /// <summary>Why it has ended. Its <c>Ran</c> holds for the requests without an answer.</summary>
         public MilletException? End { get; private set; }
+
+        private bool IsSilent => heartbeatMs > 0 && loop.Now - sentAt > SilentHeartbeats * heartbeatMs;
+
+        /// <summary>
+        /// Whether the gateway may have dropped the connection for this side's silence, until it has answered a ping. A
+        /// request that was sent meanwhile would end with an unknown outcome.
+        /// </summary>
+        public bool CheckDoubt()
+        {
+            if (IsSilent) Send(Wire.Packet(PacketType.Heartbeat));
+            return isInDoubt;
+        }
 
         /// <summary>Sends on a link that has not ended. The answer never comes before this returns.</summary>
         public void Request(byte[] route, byte[] body, byte[]? requestId, bool isBinary, Answer answer)
@@ -123,7 +138,8 @@ namespace Millet.Internal
 
         private void Send(byte[] packet)
         {
-            sentAt = loop.Now;
+            var wasSilent = IsSilent;
+            (sentAt, isInDoubt) = (loop.Now, isInDoubt || wasSilent);
             try
             {
                 if (End == null && sendFailure == null) transport.Send(packet);
@@ -132,6 +148,15 @@ namespace Millet.Internal
             {
                 sendFailure = error;
             }
+            if (wasSilent) Ping();
+        }
+
+        /// <summary>Ends the link unless the gateway shows soon that it is there.</summary>
+        private void Ping()
+        {
+            if (ticksLeft > 0) return;
+            ticksLeft = PingTicks;
+            Send(Wire.Packet(PacketType.Heartbeat, 1));
         }
 
         private void Read(PacketReader from, byte[] piece)
@@ -155,6 +180,10 @@ namespace Millet.Internal
                     break;
                 case PacketType.Heartbeat when body.Length > 0 && body[0] == 1:
                     Send(Wire.Packet(PacketType.Heartbeat));
+                    break;
+                case PacketType.Heartbeat:
+                    // Only this answers a ping. Other packets may have waited in the socket since before the silence.
+                    isInDoubt = false;
                     break;
                 case PacketType.Data when (body[0] & ~Wire.Binary) == Wire.Push:
                     TakePush(body);
@@ -221,10 +250,9 @@ namespace Millet.Internal
             {
                 if (--ticksLeft == 0) Close("does not answer");
             }
-            else if (hasSlept || isOverdue || now - heardAt > heartbeatMs + patienceMs)
+            else if (hasSlept || isOverdue || isInDoubt || now - heardAt > heartbeatMs + patienceMs)
             {
-                ticksLeft = PingTicks;
-                Send(Wire.Packet(PacketType.Heartbeat, 1));
+                Ping();
             }
         }
 

@@ -24,7 +24,9 @@ namespace Millet.Internal
         private DateTime startedAt = DateTime.UtcNow;
         private double sleptMs;
 
-        public Loop(Action<Exception> onError) => this.onError = onError;
+        public Loop(ClientOptions options) => (onError, Owners) = (options.OnError, new Owners(options.IsDestroyed));
+
+        public Owners Owners { get; }
 
         /// <summary>Every public method that uses the client's parts holds this lock. A poll holds it exactly once.</summary>
         public object Gate { get; } = new();

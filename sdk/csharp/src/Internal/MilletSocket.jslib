@@ -11,13 +11,41 @@ mergeInto(LibraryManager.library, {
     maxUnreadBytes: 16 * 1024 * 1024,
     // A larger buffer is released when it has been read.
     keptBufferBytes: 64 * 1024,
+    // By address: the present delay that Firefox adds after a failure, and when it is over.
+    delays: {},
+    // Upper bounds of Firefox's first and longest delay. It forgets a failure a minute after the delay.
+    firstDelayMs: 600,
+    longestDelayMs: 60000,
+    memoryMs: 60000,
 
     copy: function (pointer, length) {
       return HEAPU8.slice(pointer >>> 0, (pointer >>> 0) + length);
     },
 
+    // Firefox's delay grows by half with each failure, and soon outlasts the grace period. It is kept by host, port and
+    // path, and a gateway takes any path. So a try within the delay gets a path of its own. The address itself is still
+    // tried whenever its delay is over, for proxies that pass only that path.
+    open: function (url) {
+      var delays = milletSockets.delays;
+      var now = Date.now();
+      if (!/Firefox\//.test(navigator.userAgent)) return new WebSocket(url);
+      for (var known in delays) if (now > delays[known].until + milletSockets.memoryMs) delete delays[known];
+      if (delays[url] && now < delays[url].until) return new WebSocket(url.replace(/\/?(\?|$)/, "/retry-" + now + "$1"));
+      var socket = new WebSocket(url);
+      var failed = function () {
+        var ms = delays[url] ? Math.min(1.5 * delays[url].ms, milletSockets.longestDelayMs) : milletSockets.firstDelayMs;
+        delays[url] = { ms: ms, until: Date.now() + ms };
+      };
+      socket.addEventListener("error", failed);
+      socket.addEventListener("open", function () {
+        socket.removeEventListener("error", failed);
+        delete delays[url];
+      });
+      return socket;
+    },
+
     connect: function (link, url) {
-      var socket = (link.socket = new WebSocket(url));
+      var socket = (link.socket = milletSockets.open(url));
       socket.binaryType = "arraybuffer";
       socket.onopen = function () {
         for (var at = 0; at < link.unsent.length; at++) socket.send(link.unsent[at]);

@@ -1,4 +1,5 @@
 using System;
+using System.Linq;
 using System.Reflection;
 using Millet.Samples;
 using UnityEngine;
@@ -33,6 +34,13 @@ namespace Millet.Tests
                     var client = Connection.CreateClient(options);
                     if (args["comesBack"].IsTrue) client.StateChanged += (state, why) => Connection.CreateClient();
                     break;
+                case "listen":
+                    var hud = Add<Hud>();
+                    hud.Listen(Connection.Client!);
+                    hud.IsDestroyed = args.AsBool();
+                    break;
+                case "heard":
+                    return JsonValue.List(Holder.Components.OfType<Hud>(), each => JsonValue.List(each.Heard, each.Summary != null));
                 case "disable":
                     Send("OnDisable");
                     Connection.enabled = false;
@@ -54,6 +62,19 @@ namespace Millet.Tests
             foreach (var component in Holder.Components)
             {
                 component.GetType().GetMethod(message, BindingFlags.Instance | BindingFlags.NonPublic)?.Invoke(component, null);
+            }
+        }
+
+        /// <summary>A script that disposes of neither its handler nor its watch.</summary>
+        private sealed class Hud : MonoBehaviour
+        {
+            public int Heard { get; private set; }
+            public View<JsonValue>? Summary { get; private set; }
+
+            public void Listen(MilletClient me)
+            {
+                me.On("said", said => Heard++);
+                me.Watch("chat.Channel/lobby.summary", view => Summary = view);
             }
         }
     }

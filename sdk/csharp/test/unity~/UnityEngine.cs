@@ -6,7 +6,20 @@ using System.Collections.Generic;
 // Stand-ins for the members of Unity that the component and the sample use. The internal ones are for Scene.
 namespace UnityEngine
 {
-    public class Object { }
+    public class Object
+    {
+        internal bool IsDestroyed { get; set; }
+
+        public static bool operator ==(Object? left, Object? right) => ReferenceEquals(Living(left), Living(right));
+
+        public static bool operator !=(Object? left, Object? right) => !(left == right);
+
+        public override bool Equals(object? other) => ReferenceEquals(this, other);
+
+        public override int GetHashCode() => 0;
+
+        private static Object? Living(Object? known) => known is { IsDestroyed: false } ? known : null;
+    }
 
     public sealed class GameObject : Object
     {

@@ -12,7 +12,7 @@ import { scratch } from "../../../typescript/test/rig.js";
 export const WEBGL = "../../target/clients/csharp/webgl";
 
 /** As Emscripten does, it keeps only the text of each function and of the dependencies that it declares. */
-function link() {
+export function link() {
   const library = {};
   runInNewContext(readFileSync("../csharp/src/Internal/MilletSocket.jslib", "utf8"), { mergeInto: Object.assign, LibraryManager: { library } });
   const text = (value) => (typeof value === "object" ? `{${Object.entries(value).map(([key, part]) => `${key}: ${text(part)}`)}}` : `${value}`);

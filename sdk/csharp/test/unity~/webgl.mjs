@@ -66,13 +66,15 @@ const own = {
     await rejects(join("lost", { url: origin }), { error: "bad_options" });
   },
 
-  async "the sample chats, and the component polls, logs and disposes"() {
+  async "the sample chats, and the component polls, logs, disposes, and forgets destroyed scripts"() {
     const scene = (verb, args) => sdk.do("scene", [verb, args]);
     const shows = (text) => until(async () => `${await scene("frame")}`.includes(text));
     const [gateway] = (await (await fetch(origin)).text()).match(/127\.0\.0\.1:\d+/);
     await scene("start", `ws://${gateway}`);
     await scene("frame", "Ada").then(() => shows("Ada: Online, 0 messages"));
+    for (const isDestroyed of [true, false]) await scene("listen", isDestroyed);
     await scene("frame", "<b>你好</b>").then(() => shows("1 messages,Ada: <b>你好</b>"));
+    deepEqual(await scene("heard"), [[0, false], [1, true]]);
     await scene("frame", "").then(() => shows("1 to 500 characters"));
 
     await scene("create", { ignoresErrors: true }).then(() => shows("the client was disposed"));

@@ -6,6 +6,9 @@ extends Node
 
 ## Each change of [member state], with the reason for a loss.
 signal state_changed(state: MilletClient.State, why: MilletError)
+## The client has a session that it did not have before: by a token, an open method, or a saved session.
+@warning_ignore("unused_signal")
+signal logged_in(user: String)
 ## Each change of [member rooms]. A room that was left goes after its last event.
 @warning_ignore("unused_signal")
 signal rooms_changed(rooms: PackedStringArray)
@@ -59,6 +62,7 @@ func _notification(what: int) -> void:
 		NOTIFICATION_PREDELETE:
 			# No callback runs, because the game's other nodes may be gone already.
 			_driver.abort()
+			_driver.handlers.release()
 			_loop.clear()
 
 
@@ -76,6 +80,14 @@ func start(addresses: PackedStringArray) -> MilletError:
 	return _driver.end
 
 
+## Returns null once there is a [member user], also by an open method, or why the client is offline. A scene may await
+## it before [method start] is called.
+func wait_for_login() -> MilletError:
+	while user.is_empty() and _driver.end == null:
+		await _driver.polled
+	return _driver.end
+
+
 ## Calls [code]Interface.method[/code] or [code]Interface/key.method[/code]. [param args] is a [Dictionary] of the
 ## arguments, or a [PackedByteArray] for a binary call. [param reader] is for generated code.
 func request(
@@ -89,7 +101,8 @@ func request(
 
 ## Calls [param handler] with a [MilletPush] for each such event: from all streams, one room, or the user's own
 ## stream [code]""[/code]. It may await, and may return a [MilletError]. A confirmed push is acknowledged when it has
-## returned. A handler ends with its object, or by [method MilletListener.close].
+## returned. A method ends with its object, and a lambda in a node's script with that node. Each also ends by
+## [method MilletListener.close].
 func on(event: String, handler: Callable, stream: Variant = null, reader: MilletReader = null) -> MilletListener:
 	_driver.confirmed.on_handler(event)
 	return _driver.handlers.add(event, handler, stream, reader if reader else MilletReader.new(MilletPush))

@@ -16,6 +16,8 @@ var saved_session := ""
 var timeout := 30.0
 ## When an answer is overdue and a ping is sent, which gets twice as long.
 var patience := 2.0
+## How long other confirmed pushes wait for the handlers of one.
+var handler_timeout := 30.0
 ## Whether requests to [code]once[/code] and [code]idempotent[/code] methods are retried.
 var repeat := true
 ## Lets gateways compress what they send.

@@ -22,7 +22,7 @@ export function sendNewest(client: Client<unknown>, route: string, args: object 
   const series = JSON.stringify([route, `${key}`]);
   const open = waiting.get(client) ?? new Map<string, object | undefined>();
   if (open.has(series)) return void open.set(series, args);
-  const notify = link && !link.isLeaving && encodeNotify(link, route, args);
+  const notify = link && !link.isLeaving && !link.checkDoubt() && encodeNotify(link, route, args);
   if (notify) {
     const quic = quicOf(link);
     return quic ? quic.sendNewest(series, notify) : link.send(packet(Type.Data, notify));

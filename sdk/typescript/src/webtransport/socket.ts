@@ -1,6 +1,7 @@
 // A socket that looks like a WebSocket to the client: it asks the gateway for WebTransport, and falls back.
 
 import type { Listener as Handlers } from "../carrier.js";
+import { openSocket } from "../firefox.js";
 import { after, gatewaysUrl } from "../host.js";
 import type { Link, Listener } from "../link.js";
 import type { WebTransportOptions } from "../webtransport.js";
@@ -109,7 +110,7 @@ export class FallbackSocket implements Handlers {
 
   private useWebSocket(why: string): void {
     this.state = "settled";
-    const socket = (this.webSocket = new (this.options.WebSocket ?? WebSocket)(this.url) as WebSocket);
+    const socket = (this.webSocket = openSocket(this.url, this.options.WebSocket));
     socket.binaryType = "arraybuffer";
     socket.onopen = () => {
       Promise.resolve(why).then(this.options.onFallback).catch(console.error);

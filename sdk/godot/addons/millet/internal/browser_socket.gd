@@ -7,13 +7,18 @@ const MAX_MESSAGES := 1 << 14
 
 var _peer := WebSocketPeer.new()
 var _unsent: Array[PackedByteArray] = []
+## The address whose try [MilletFirefox] must hear the end of, or empty.
+var _tried := ""
 
 
 func open(address: String, tls: TLSOptions) -> bool:
 	_peer.inbound_buffer_size = BUFFER_BYTES
 	_peer.outbound_buffer_size = BUFFER_BYTES
 	_peer.max_queued_packets = MAX_MESSAGES
-	return address.get_slice("://", 0) in ["ws", "wss"] and _peer.connect_to_url(address, tls) == OK
+	var dialed := MilletFirefox.undelayed(address)
+	if dialed == address and MilletFirefox.is_the_browser():
+		_tried = address
+	return address.get_slice("://", 0) in ["ws", "wss"] and _peer.connect_to_url(dialed, tls) == OK
 
 
 func send(packet: PackedByteArray) -> void:
@@ -23,6 +28,9 @@ func send(packet: PackedByteArray) -> void:
 
 func receive() -> PackedByteArray:
 	_peer.poll()
+	if _tried and _peer.get_ready_state() != WebSocketPeer.STATE_CONNECTING:
+		MilletFirefox.record(_tried, _peer.get_ready_state() == WebSocketPeer.STATE_OPEN)
+		_tried = ""
 	_flush()
 	var count := _peer.get_available_packet_count()
 	var bytes := PackedByteArray()

@@ -64,6 +64,8 @@ func _pump() -> void:
 	# Nothing overtakes a request on an older link: its farewell may still hand the request back (E24).
 	if _open.is_empty() or link == null or link.end or (_sent and _sent[0].link != link):
 		return
+	if link.check_doubt():
+		return
 	var now := MilletLoop.now()
 	var user := MilletFields.text(link.welcome, "user")
 	# Grains whose later requests wait, so that a retry keeps its place.

@@ -11,6 +11,11 @@ const MAX_SKIPPED := 128
 const FIRST_WAIT := 1.0
 const MAX_WAIT := 60.0
 const MIN_WAIT := 0.1
+## A fetch brings no more pushes. Beyond this the oldest overdue one is forgotten, so it may come again.
+const MAX_OVERDUE := 128
+
+## The option of this name.
+var handler_timeout := INF
 
 var _loop: MilletLoop
 var _session: MilletSession
@@ -20,9 +25,11 @@ var _batch: Array[MilletEvent] = []
 ## Events without a handler, or whose first push waits for a retry, with the end of that wait.
 var _skipped: Dictionary[String, float] = {}
 var _next_waits: Dictionary[String, float] = {}
-## The push whose handlers run, and the link that brought it.
+## The push whose handlers run, and until when the others wait for it.
 var _showing: MilletEvent
-var _shown_from: MilletLink
+var _overdue_at := INF
+## By id: pushes that the others wait for no longer. Each stays in the outbox, and is settled when a fetch brings it.
+var _overdue: Dictionary[String, MilletEvent] = {}
 var _is_due := false
 var _is_fetching := false
 var _failures := 0
@@ -69,13 +76,19 @@ func close() -> void:
 func poll() -> void:
 	while _try_finish() and _batch:
 		_show_next()
+	var now := MilletLoop.now()
+	if _showing and now >= _overdue_at:
+		_set_aside()
 	if _showing:
 		return
-	var now := MilletLoop.now()
+	for event: MilletEvent in _overdue.values():
+		if event.is_overdue and event.try_end(_loop):
+			event.is_overdue = false
+			_is_due = true
 	for name: String in _skipped.keys():
 		if now >= _skipped[name]:
 			on_handler(name)
-	if _link and _is_due and not _is_fetching and now >= _fetch_at:
+	if _link and _is_due and _batch.is_empty() and not _is_fetching and now >= _fetch_at:
 		_fetch(_link)
 
 
@@ -109,8 +122,14 @@ func _fetch(link: MilletLink) -> void:
 
 func _show_next() -> void:
 	var event: MilletEvent = _batch.pop_front()
+	if event.id in _overdue:
+		if _overdue[event.id].try_end(_loop):
+			_showing = _overdue[event.id]
+			_overdue.erase(event.id)
+		return
 	_showing = event
-	_shown_from = _link
+	event.link = _link
+	_overdue_at = MilletLoop.now() + handler_timeout
 	if _handlers.run(event):
 		return
 	if event.name == "millet.missed":
@@ -121,14 +140,27 @@ func _show_next() -> void:
 	_skip(event.name, INF)
 
 
+## Lets the other pushes go on. This one is not shown again meanwhile, since its dialog may still be open.
+func _set_aside() -> void:
+	_report("stuck_handler", "go on without a handler of %s that has not returned" % _showing.name)
+	if _overdue.size() == MAX_OVERDUE:
+		_overdue.erase(_overdue.keys()[0])
+	_showing.is_overdue = true
+	_overdue[_showing.id] = _showing
+	_showing = null
+	_is_due = true
+
+
 ## Notes a push whose handlers have ended. False while they run.
 func _try_finish() -> bool:
-	if _showing == null or not _showing.has_ended():
+	if _showing == null or not _showing.try_end(_loop):
 		return _showing == null
 	var event := _showing
 	_showing = null
 	# Whatever a handler has returned, the end of its connection may have caused it. The next link fetches it (C3).
-	if event.failures and _shown_from != _link:
+	if event.failures and event.link != _link:
+		_batch.clear()
+		_is_due = true
 		return true
 	var cause := event.retry_cause()
 	if cause:

@@ -33,6 +33,8 @@ var former_user := ""
 var former_streams := PackedStringArray()
 
 var _client: MilletClient
+## The user and the number of the last session that the game has heard of.
+var _told_session := []
 var _told_rooms := PackedStringArray()
 ## For the first connection, and later for the logout.
 var _deadline := INF
@@ -51,6 +53,7 @@ func _init(client: MilletClient, callbacks: MilletLoop) -> void:
 func begin() -> void:
 	var options := _client.options
 	_deadline = MilletLoop.now() + options.timeout
+	confirmed.handler_timeout = options.handler_timeout
 	if options.saved_session and not session.restore(options.saved_session):
 		loop.report(MilletError.new("bad_options", "the saved session is damaged, and is ignored"))
 	if options.token or not options.token_source.is_null():
@@ -124,6 +127,9 @@ func activate(link: MilletLink) -> void:
 	if relogin:
 		relogin.check_token()
 	set_state(MilletClient.State.ONLINE, null)
+	if session.user and _told_session != [session.user, session.number]:
+		_told_session = [session.user, session.number]
+		_tell(_client.logged_in, [session.user])
 	_tell_rooms()
 	for stream in former_streams:
 		_tell(_client.gap, [stream])

@@ -12,6 +12,8 @@ signal ended(link: MilletLink)
 const PING_TICKS := 4
 ## A later try gets up to three times as many, for slow networks.
 const HANDSHAKE_TICKS := 5
+## A gateway drops a client that is silent for two heartbeats. The rest is for the way there.
+const SILENT_HEARTBEATS := 1.5
 
 var address: String
 ## Empty until the handshake is answered.
@@ -35,6 +37,9 @@ var _patience: float
 var _heartbeat := 0.0
 var _heard_at := MilletLoop.now()
 var _sent_at := _heard_at
+## The same by the wall clock, which also runs while a phone sleeps.
+var _sent_at_date := 0.0
+var _is_in_doubt := false
 var _ticked_at := _heard_at
 ## Until a sign of life must have come; 0 if none is awaited.
 var _ticks_left: int
@@ -76,6 +81,14 @@ func ask(route: String, args: Dictionary) -> MilletResult:
 	return asked.result(MilletReader.new(MilletResult))
 
 
+## Whether the gateway may have dropped the connection for this side's silence, until it has answered a ping. A request
+## that was sent meanwhile would end with an unknown outcome.
+func check_doubt() -> bool:
+	if _is_silent():
+		_send(MilletWire.packet(MilletWire.HEARTBEAT))
+	return _is_in_doubt
+
+
 func poll() -> void:
 	if end:
 		return
@@ -102,9 +115,26 @@ func close(how := "was closed") -> void:
 
 
 func _send(packet: PackedByteArray) -> void:
+	var was_silent := _is_silent()
 	_sent_at = MilletLoop.now()
+	_sent_at_date = Time.get_unix_time_from_system()
 	if end == null:
 		_transport.send(packet)
+	if was_silent:
+		_is_in_doubt = true
+		_ping()
+
+
+func _is_silent() -> bool:
+	var silence := maxf(MilletLoop.now() - _sent_at, Time.get_unix_time_from_system() - _sent_at_date)
+	return _heartbeat > 0 and silence > SILENT_HEARTBEATS * _heartbeat
+
+
+## Ends the link unless the gateway shows soon that it is there.
+func _ping() -> void:
+	if _ticks_left == 0:
+		_ticks_left = PING_TICKS
+		_send(MilletWire.packet(MilletWire.HEARTBEAT, [1]))
 
 
 ## Takes the whole packets, and returns the rest.
@@ -142,6 +172,9 @@ func _take(type: int, body: PackedByteArray) -> bool:
 			positioned.emit(self, position)
 		MilletWire.HEARTBEAT when body.has(1):
 			_send(MilletWire.packet(MilletWire.HEARTBEAT))
+		MilletWire.HEARTBEAT:
+			# Only this answers a ping. Other packets may have waited in the socket since before the silence.
+			_is_in_doubt = false
 		MilletWire.HANDSHAKE, MilletWire.FAREWELL:
 			var json: Variant = MilletWire.decode(body)
 			if MilletFields.text(json, "error").is_empty():
@@ -195,14 +228,14 @@ func _tick() -> void:
 	var now := MilletLoop.now()
 	var has_slept := now - _ticked_at > 2 * _patience
 	var asked_at: float = _asked.values()[0][0] if _asked else INF
+	var is_overdue := now - maxf(asked_at, _heard_at) >= _patience
 	_ticked_at = now
 	if _ticks_left > 0:
 		_ticks_left -= 1
 		if _ticks_left == 0:
 			close("does not answer")
-	elif has_slept or now - maxf(asked_at, _heard_at) >= _patience or now - _heard_at > _heartbeat + _patience:
-		_ticks_left = PING_TICKS
-		_send(MilletWire.packet(MilletWire.HEARTBEAT, [1]))
+	elif has_slept or is_overdue or _is_in_doubt or now - _heard_at > _heartbeat + _patience:
+		_ping()
 
 
 func _finish(why: MilletError) -> void:

@@ -13,6 +13,8 @@ var _is_changed := true
 var _readers: Dictionary[int, MilletReader] = {}
 ## The views that are new, or whose signal has a receiver.
 var _kept: Array[MilletView] = []
+## Of the receivers that belong to a script, as most lambdas do.
+var _lifetimes: Dictionary[Callable, MilletLifetime] = {}
 
 
 func subscribe(reader: MilletReader) -> MilletView:
@@ -52,18 +54,38 @@ func unreadable(problem: MilletError, loop: MilletLoop) -> MilletError:
 ## Shows the newest state once, however many packets this frame has read. Returns whether anybody still watches.
 func poll(loop: MilletLoop) -> bool:
 	var kept: Array[MilletView] = []
+	var lifetimes: Dictionary[Callable, MilletLifetime] = {}
 	for id: int in _readers.keys():
 		var view: MilletView = instance_from_id(id)
 		if view == null or view.is_closed:
 			_readers.erase(id)
 			continue
-		if view.changed.has_connections():
+		if _has_receiver(view, lifetimes):
 			kept.append(view)
 		if _is_changed:
 			_show(view, _readers[id], loop)
 	_kept = kept
+	_lifetimes = lifetimes
 	_is_changed = false
 	return not _readers.is_empty()
+
+
+## Disconnects the lambdas of freed nodes, which the engine leaves connected. The others go into [param lifetimes].
+func _has_receiver(view: MilletView, lifetimes: Dictionary[Callable, MilletLifetime]) -> bool:
+	var has_receiver := false
+	for connection: Dictionary in view.changed.get_connections():
+		var receiver: Callable = connection["callable"]
+		if instance_from_id(receiver.get_object_id()) is not Script:
+			has_receiver = true
+			continue
+		var lifetime := _lifetimes[receiver] if receiver in _lifetimes else MilletLifetime.new(receiver)
+		if lifetime.has_ended():
+			view.changed.disconnect(receiver)
+			continue
+		lifetimes[receiver] = lifetime
+		# Its scene may have left the tree before this watch's first frame.
+		has_receiver = has_receiver or not lifetime.is_ownerless()
+	return has_receiver
 
 
 func _show(view: MilletView, reader: MilletReader, loop: MilletLoop) -> void:
