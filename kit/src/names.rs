@@ -21,6 +21,8 @@ const NAME_CHARS: usize = 32;
 const TYPED_BYTES: usize = 9 * NAME_CHARS;
 /// A name's key. Normalization expands some ligatures into whole phrases.
 const KEY_BYTES: usize = 6 * NAME_CHARS;
+/// An imported login name. It is Nakama's limit.
+const IMPORTED_BYTES: usize = 128;
 /// Marks on one letter. Burmese and Tibetan need several; a tall stack would cover other lines.
 const MAX_MARKS: usize = 6;
 /// The zero-width non-joiner and joiner, which Persian and Sinhala need.
@@ -62,6 +64,14 @@ impl NameKeys {
         Ok(Self { legacy: legacy.filter(|legacy| *legacy != normal), normal })
     }
 
+    /// As [`of`](Self::of), and also takes a login name that only an import can have given.
+    pub fn of_login(name: &str) -> Result<Self, KitError> {
+        Self::of(name).or_else(|error| {
+            let name = imported_login_name(name).map_err(|_| error)?;
+            Ok(Self { normal: normal_form(&name), legacy: None })
+        })
+    }
+
     /// The key for a name that is free. A node of 0.1.1 would not see the normal one, and give the name out again.
     pub fn into_new(self, ctx: &Ctx<impl Grain>) -> String {
         self.legacy.filter(|_| ctx.detached().has_old_nodes()).unwrap_or(self.normal)
@@ -85,6 +95,33 @@ pub(crate) fn new_name(typed: &str) -> Result<String, KitError> {
     )?;
     Code::Invalid.unless(normal_form(&name).len() <= KEY_BYTES, "this name is too long")?;
     Ok(name)
+}
+
+/// Checks another system's login name, which its user must still be able to type. Returns it composed.
+pub(crate) fn imported_login_name(typed: &str) -> Result<String, KitError> {
+    new_name(typed).or_else(|_| {
+        let name = typed.trim();
+        check_size("the bytes of a login name", name.len(), 1..=IMPORTED_BYTES)?;
+        Code::Invalid.unless(!name.contains('@'), "give an e-mail address as email, not as login_name")?;
+        let is_refused = |c| is_hidden(c) || "<>".contains(c) || (c.is_whitespace() && c != ' ');
+        Code::Invalid
+            .unless(!name.contains(is_refused), "a login name has no <, > or invisible characters")?;
+        Ok(name.nfc().collect())
+    })
+}
+
+/// Another system's display name, without what would hide it or disturb a list. `None` if nothing is left.
+pub(crate) fn imported_display_name(typed: &str) -> Option<String> {
+    let mut mark_count = 0;
+    let is_kept = |c: &char| {
+        mark_count = if is_combining_mark(*c) { mark_count + 1 } else { 0 };
+        mark_count <= MAX_MARKS
+    };
+    let visible = typed.chars().filter(|c| c.is_whitespace() || !is_hidden(*c));
+    let plain: String = visible.nfc().filter(is_kept).collect();
+    let name: String = Vec::from_iter(plain.split_whitespace()).join(" ").chars().take(NAME_CHARS).collect();
+    let has_base = name.contains(|c| c != ' ' && !is_combining_mark(c) && !JOINERS.contains(&c));
+    has_base.then(|| name.trim_end().to_owned())
 }
 
 /// The form in which texts are compared: NFKC, in lower case, without joiners. It is part of stored keys.
@@ -121,6 +158,15 @@ fn is_invisible(c: char) -> bool {
         u32::from(c),
         0x34f | 0x115f | 0x1160 | 0x17b4 | 0x17b5 | 0x180b..=0x180f | 0x3164 | 0xfe00..=0xfe0f | 0xffa0 | 0xe0100..=0xe01ef
     )
+}
+
+/// Controls and invisible characters, except the joiners and the selector that emoji need.
+fn is_hidden(c: char) -> bool {
+    let is_format = matches!(
+        u32::from(c),
+        0xad | 0x61c | 0x200b | 0x200e | 0x200f | 0x202a..=0x202e | 0x2060..=0x206f | 0xfeff | 0xfff9..=0xfffb | 0xe0000..=0xe007f
+    );
+    c.is_control() || is_format || (is_invisible(c) && c != '\u{fe0f}')
 }
 
 /// One character for each, so a prefix stays a prefix and a name stays valid. `str::to_lowercase` promises neither.

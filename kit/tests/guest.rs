@@ -49,6 +49,7 @@ impl Guest {
             "provider" | "product" | "label" | "text" => json!("hello"),
             "board" => json!(format!("weekly:{n}")),
             "properties" => json!({}),
+            "code" | "client_id" | "redirect_uri" => json!("hello"),
             "relation" => json!("friend"),
             "goods" => json!(gold(1)),
             "queue" => json!("doubles"),

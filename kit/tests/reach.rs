@@ -76,7 +76,8 @@ fn clients_have_only_these_routes() {
     };
     assert_eq!(marked("Open"), ["kit.Login: by_device device register password by_provider refresh revoke"]);
     let any = [
-        "kit.Login: link_provider link_device add_device link_password change_password change_password_and_unlink",
+        "kit.Login: link_provider keep_apple_code link_device add_device link_password change_password \
+         change_password_and_unlink",
         "kit.Account: display_name",
         "kit.OwnData: export delete",
         "kit.Rank: top mine place around among seasons page place_in",
@@ -91,7 +92,7 @@ fn clients_have_only_these_routes() {
          set_open set_description ban unban bans",
         "kit.Seeker: status find find_with leave",
         "kit.Purchases: catalogue account_token apple google list",
-        "kit.Friends: list names online board request accept remove block unblock",
+        "kit.Friends: list names online board find request accept remove block unblock",
         "kit.Chat: say say_in_org history org_history conversations org_status mark_read mark_org_read mute \
          muted mute_org",
     ];

@@ -1,10 +1,14 @@
 //! The user to whom a device, a login name or a provider's identity belongs. Only the kit's own grains call it.
 
+mod released;
+
 use std::time::Duration;
 
 use millet::all::*;
 use serde::{Deserialize, Serialize};
 
+use self::released::BANNED;
+pub(super) use self::released::KeptGrant;
 use super::{
     Settings, email,
     passwords::PasswordHash,
@@ -31,6 +35,12 @@ pub(super) const WRONG: &str = "the name or the password is wrong";
 
 pub(super) fn device_key(secret: &str) -> Result<String, KitError> {
     check_size("the bytes of a device's secret", secret.len(), 32..=256)?;
+    imported_device_key(secret)
+}
+
+/// Other systems allow shorter secrets. Nakama's have at least ten bytes.
+pub(super) fn imported_device_key(secret: &str) -> Result<String, KitError> {
+    check_size("the bytes of a device's secret", secret.len(), 10..=256)?;
     Ok(hashed("device", secret))
 }
 
@@ -61,7 +71,7 @@ pub(super) async fn find_name(ctx: &Ctx<impl Grain>, name: &str) -> CallResult<C
     if email::is_address(name) {
         return Ok(email_credential(ctx, name)?);
     }
-    let keys = NameKeys::of(name)?;
+    let keys = NameKeys::of_login(name)?;
     if let Some(legacy) = keys.legacy {
         let legacy = name_credential(ctx, &legacy)?;
         if legacy.owner().await?.is_some() {
@@ -84,6 +94,12 @@ pub struct Credential {
     /// It outlasts the binding, so that an unlink allows no replay. It names no user.
     #[state("proofs", secret)]
     proofs: Persistent<Proofs>,
+    /// The erased user who had this link, while that user's ban lasts.
+    #[state("banned_user", secret)]
+    banned_user: Persistent<Option<String>>,
+    /// It outlasts the binding until Apple has revoked it.
+    #[state("grant", secret)]
+    grant: Persistent<Option<KeptGrant>>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -145,7 +161,8 @@ impl Credential {
     }
 
     /// Returns the user who has this link, and uses the proof up if there is one.
-    async fn use_proof(&mut self, ctx: &Ctx<Self>, shown: Identity) -> Result<Option<String>, KitError> {
+    async fn use_proof(&mut self, ctx: &Ctx<Self>, shown: Identity) -> CallResult<Option<String>, KitError> {
+        self.check_ban(ctx).await?;
         let mut used = self.proofs.used.clone();
         used.admit(&shown, now_ms(ctx))?;
         let Some(binding) = self.binding.as_ref() else { return Ok(None) };
@@ -165,8 +182,50 @@ impl Credential {
             is_free,
             "this identity is linked to another account; log in by it, or unlink it there",
         )?;
+        let is_retry = self.binding.is_some();
+        Code::Forbidden.unless(is_retry || self.banned_user.is_none(), BANNED)?;
         *self.binding = Some(Binding { user, ..Binding::default() });
-        shown.map_or(Ok(()), |shown| self.proofs.used.admit(&shown, now_ms(ctx)))
+        let admitted = shown.map_or(Ok(()), |shown| self.proofs.used.admit(&shown, now_ms(ctx)));
+        // A used proof gives nothing to the user who has the link already.
+        if is_retry { Ok(()) } else { admitted }
+    }
+
+    /// Comes before `bind_link`, whose transaction cannot ask whether a ban has ended.
+    async fn require_no_ban(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
+        self.check_ban(ctx).await
+    }
+
+    /// For the erasure of a banned user: this identity gets no other account while the ban lasts.
+    #[idempotent]
+    async fn keep_ban(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
+        if self.banned_user.replace(user).is_none() {
+            Self::check_ban_later(ctx)?;
+        }
+        Ok(())
+    }
+
+    /// The grain sends this to itself while it keeps a ban.
+    async fn expire_ban(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        self.ban_reason(ctx).await?.map_or(Ok(()), |_| Self::check_ban_later(ctx))
+    }
+
+    async fn has_code(&self, code_digest: String) -> Result<bool, KitError> {
+        Ok(self.grant.as_ref().is_some_and(|kept| kept.code_digest == code_digest))
+    }
+
+    /// Keeps Apple's token until the link is released, which may have happened during the exchange.
+    #[idempotent]
+    async fn keep_grant(&mut self, ctx: &Ctx<Self>, kept: KeptGrant) -> CallResult<(), KitError> {
+        *self.grant = Some(kept);
+        if self.binding.is_none() {
+            ctx.send::<Credential>(ctx.key()).revoke_grant(0)?;
+        }
+        Ok(())
+    }
+
+    /// The grain sends this to itself after an unlink, and again while Apple fails.
+    async fn revoke_grant(&mut self, ctx: &Ctx<Self>, try_count: u32) -> Result<(), PlatformError> {
+        self.try_to_revoke(ctx, try_count).await
     }
 
     /// Counts a try before its password is checked, so parallel guesses count too.
@@ -243,6 +302,9 @@ impl Credential {
     async fn release(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         if !self.proofs.used.is_empty() && !self.proofs.is_expiry_sent {
             self.clear_proofs_when_expired(ctx).await?;
+        }
+        if self.grant.is_some() {
+            ctx.send::<Credential>(ctx.key()).revoke_grant(0)?;
         }
         Ok(self.binding.clear(ctx).await?)
     }

@@ -1,11 +1,16 @@
-//! Password hashes of other systems: bcrypt, and Argon2 as a PHC string. Any stranger can make a node compute one, so
-//! an import bounds their cost.
+//! Password hashes of other systems: bcrypt, Argon2, PBKDF2 and Firebase's scrypt. Any stranger can make a node
+//! compute one, so an import bounds their cost.
+
+mod firebase;
+mod pbkdf2;
 
 use argon2::{Algorithm, Argon2, Params, PasswordVerifier as _, Version};
+use base64::{Engine as _, prelude::BASE64_STANDARD_NO_PAD};
 
+use self::{firebase::Firebase, pbkdf2::Pbkdf2};
 use crate::{Code, KitError, error::check_size};
 
-const HASH_BYTES: usize = 256;
+const HASH_BYTES: usize = 512;
 /// Each step doubles the time, and a login has five seconds.
 const MAX_BCRYPT_COST: u32 = 14;
 /// A node computes two hashes at a time.
@@ -19,8 +24,14 @@ pub(super) fn check(hash: &str) -> Result<(), KitError> {
     check_size("the bytes of a password's hash", hash.len(), 1..=HASH_BYTES)?;
     let unreadable = || {
         Code::Invalid
-            .error("a password's hash is bcrypt ($2a$, $2b$, $2y$), or Argon2 with a version and no key")
+            .error("a password's hash is bcrypt ($2a$, $2b$, $2y$), Argon2 with a version and no key, PBKDF2, or $firescrypt$")
     };
+    if let Some(hash) = Pbkdf2::parse(hash) {
+        return hash.check();
+    }
+    if let Some(hash) = Firebase::parse(hash) {
+        return hash.check();
+    }
     if is_bcrypt(hash) {
         let cost = hash.parse::<bcrypt::HashParts>().map_err(|_| unreadable())?.get_cost();
         return check_size("bcrypt's cost", cost as usize, 4..=MAX_BCRYPT_COST as usize);
@@ -34,6 +45,12 @@ pub(super) fn check(hash: &str) -> Result<(), KitError> {
 
 /// Blocks while it computes. The hash has passed [`check`].
 pub(super) fn fits(hash: &str, password: &str) -> bool {
+    if let Some(hash) = Pbkdf2::parse(hash) {
+        return hash.fits(password);
+    }
+    if let Some(hash) = Firebase::parse(hash) {
+        return hash.fits(password);
+    }
     if is_bcrypt(hash) {
         return bcrypt::verify(password, hash).unwrap_or(false);
     }
@@ -48,6 +65,11 @@ pub(super) fn may_ignore_end(hash: &str, password: &str) -> bool {
 
 fn is_bcrypt(hash: &str) -> bool {
     ["$2a$", "$2b$", "$2y$"].iter().any(|prefix| hash.starts_with(prefix))
+}
+
+/// Base64 with or without padding, in the standard alphabet, in that for URLs, or in Passlib's, which has `.` for `+`.
+fn decode(text: &str) -> Option<Vec<u8>> {
+    BASE64_STANDARD_NO_PAD.decode(text.trim_end_matches('=').replace(['.', '-'], "+").replace('_', "/")).ok()
 }
 
 fn argon2_params(text: &str) -> Option<Params> {

@@ -22,6 +22,8 @@ const MAX_HASHES: u32 = 60;
 const MAX_DATA_REQUESTS: u32 = 3;
 /// Proofs that one user shows for links within [`WINDOW`]. Each can cost a request to the provider.
 const MAX_PROOFS: u32 = 60;
+/// One user's searches for friends within [`WINDOW`]. Each reads the one index of names, and up to 50 accounts.
+const MAX_SEARCHES: u32 = 60;
 
 /// The limits of the calling client's address. Only open methods are sure to know it.
 pub(super) fn of_address(ctx: &Ctx<impl Grain>) -> Result<Option<LimitsRef>, ErrorKind> {
@@ -43,12 +45,16 @@ pub(super) async fn admit_hash(ctx: &Ctx<impl Grain>, user: &str) -> CallResult<
     pass_if_unknown(of_user(ctx, user)?.admit_hash().await)
 }
 
-/// Passes a check whose grain is on a node of 0.1.1, which lacks the method. So logins go on during an upgrade.
+/// Passes a check whose grain is on an older node, which lacks the method. So logins go on during an upgrade.
 pub(super) fn pass_if_unknown(answer: CallResult<(), KitError>) -> CallResult<(), KitError> {
     match answer {
-        Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => Ok(()),
+        Err(CallError::Platform(error)) if is_unknown_method(&error) => Ok(()),
         answer => answer,
     }
+}
+
+pub(super) fn is_unknown_method(error: &PlatformError) -> bool {
+    matches!(error.kind(), ErrorKind::NoSuchMethod { .. })
 }
 
 #[derive(Default, Grain)]
@@ -60,6 +66,7 @@ pub struct Limits {
     proofs: Quota,
     exports: Quota,
     deletions: Quota,
+    searches: Quota,
 }
 
 // Released nodes know the type by this name. A retry after a fault may count twice, which is better than a failed login.
@@ -98,6 +105,12 @@ impl Limits {
     async fn admit_proof(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
         let has_room = self.proofs.admit(now_ms(ctx), MAX_PROOFS, millis(WINDOW));
         Code::Limit.unless(has_room, "too many tries to link; try again in ten minutes")
+    }
+
+    #[idempotent]
+    async fn admit_search(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
+        let has_room = self.searches.admit(now_ms(ctx), MAX_SEARCHES, millis(WINDOW));
+        Code::Limit.unless(has_room, "too many searches; try again in ten minutes")
     }
 
     #[idempotent]

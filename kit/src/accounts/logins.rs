@@ -7,20 +7,20 @@ use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Settings,
+    Settings, apple_code,
     credentials::{credential, device_key, find_name, link_credential},
-    import::ImportedUser,
+    import::{ImportReport, ImportedUser},
     limits::{admit_hash, of_address, of_user, pass_if_unknown},
     password_rules::normalized,
     passwords::{HasherService, PasswordHash},
-    profile::{AccountRef, AccountService, Profile, Proof},
+    profile::{AccountRef, AccountService, ImportOutcome, Profile, Proof, no_password},
     providers::Identity,
     refresh::RefreshToken,
-    verify::{confirm_password, verify, verify_proof},
+    secrets::check_attempt,
+    verify::{confirm_password, imported_device_user, is_password, verify, verify_any, verify_proof},
 };
 use crate::{
     Code, KitError,
-    error::check_size,
     keys::{calling_user, user_key},
     names::new_name,
 };
@@ -101,21 +101,24 @@ impl Login {
         log_in(ctx, user).await
     }
 
-    /// Logs in by a provider's token or ticket, which counts once. An identity without a link makes a new user if
-    /// `create` is true, and is refused with `not_found` otherwise.
+    /// The route `by_provider`: logs in by a provider's token or ticket. An identity without a link makes a new user if
+    /// `create` is true, and is refused with `not_found` otherwise. A used proof counts only with the `attempt` of its
+    /// first use: a random secret of 16 to 128 bytes that the client keeps.
     #[client(open)]
-    async fn by_provider(
+    #[formerly(by_provider)]
+    async fn by_provider_with(
         &self,
         ctx: &Ctx<Self>,
         provider: String,
         proof: String,
         create: bool,
+        attempt: Option<String>,
     ) -> CallResult<DeviceLogin, KitError> {
         Code::Conflict.unless(
             ctx.client().user().is_none(),
             "you are logged in; call link_provider, or log out first",
         )?;
-        let shown = verify_proof(ctx, &provider, &proof).await?;
+        let shown = verify_proof(ctx, &provider, &proof, attempt.as_deref()).await?;
         let (user, created) = linked_user(ctx, shown, create).await?;
         Ok(DeviceLogin { user: log_in(ctx, user).await?, created })
     }
@@ -131,7 +134,7 @@ impl Login {
         attempt: String,
         take_over: bool,
     ) -> CallResult<Refreshed, KitError> {
-        check_size("the bytes of an attempt", attempt.len(), 16..=128)?;
+        check_attempt(&attempt)?;
         Code::Conflict.unless(ctx.client().user().is_none(), "you are logged in already")?;
         let user = RefreshToken::parse(&token)?.user;
         let token = ctx.get::<AccountService>(user_key(&user)?).rotate(token, attempt, take_over).await?;
@@ -145,26 +148,59 @@ impl Login {
         ctx.get::<AccountService>(user_key(&token.user)?).end_session(token.id()).await
     }
 
-    /// Lets an identity at a provider log in as the calling user. An account that has a password needs it, unless it was
-    /// just given.
+    /// The route `link_provider`: lets an identity at a provider log in as the calling user. An account that has a
+    /// password needs it, unless it was just given. With `attempt`, the client can log in by the same proof later.
     #[client(any)]
-    async fn link_provider(
+    #[formerly(link_provider)]
+    async fn link_provider_with(
         &self,
         ctx: &Ctx<Self>,
         provider: String,
         proof: String,
         password: Option<String>,
+        attempt: Option<String>,
     ) -> CallResult<(), KitError> {
         of_user(ctx, calling_user(ctx)?)?.admit_proof().await?;
-        let shown = verify_proof(ctx, &provider, &proof).await?;
+        let shown = verify_proof(ctx, &provider, &proof, attempt.as_deref()).await?;
         confirm_password(ctx, password).await?;
+        pass_if_unknown(link_credential(ctx, &provider, &shown.subject)?.require_no_ban().await)?;
         own_account(ctx)?.link(provider_proof(shown), false).await
     }
 
-    /// Makes the account of another system's user. False if that was done before; nothing changes then. Clients cannot
-    /// call it.
+    /// Exchanges the authorization code of a Sign in with Apple for a token, which is revoked when the calling user's
+    /// link ends. A web page also gives its `client_id` and `redirect_uri`.
+    #[client(any)]
+    async fn keep_apple_code(
+        &self,
+        ctx: &Ctx<Self>,
+        provider: String,
+        code: String,
+        client_id: Option<String>,
+        redirect_uri: Option<String>,
+    ) -> CallResult<(), KitError> {
+        apple_code::keep(ctx, &provider, &code, client_id.as_deref(), redirect_uri.as_deref()).await
+    }
+
+    /// Makes the account of another system's user, or adds what a repeat brings. A dry run stores nothing. Clients
+    /// cannot call it.
+    #[idempotent]
+    async fn import_user(
+        &self,
+        ctx: &Ctx<Self>,
+        user: ImportedUser,
+        dry_run: bool,
+    ) -> CallResult<ImportReport, KitError> {
+        user.store(ctx, dry_run).await
+    }
+
+    /// As `import_user`. It logs the notes, and returns false if nothing has changed.
     async fn import(&self, ctx: &Ctx<Self>, user: ImportedUser) -> CallResult<bool, KitError> {
-        user.store(ctx).await
+        let id = user.id.clone();
+        let ImportReport { outcome, notes } = user.store(ctx, false).await?;
+        if !notes.is_empty() {
+            tracing::warn!(user = id, ?notes, "a user is imported with notes");
+        }
+        Ok(outcome != ImportOutcome::Unchanged)
     }
 
     /// Lets a further device log in as the calling user. If the account has a password, the user must have given it in the
@@ -202,12 +238,23 @@ impl Login {
         password: String,
     ) -> CallResult<(), KitError> {
         let account = own_account(ctx)?;
-        // The transaction decides. This only saves the hash.
-        Code::Conflict
-            .unless(profile(&account).await?.login().is_none(), "this account has a password already")?;
-        let password = NewPassword::check(ctx, &new_name(&name)?, &password)?;
+        let profile = profile(&account).await?;
+        let is_own_name =
+            profile.login_name.as_ref() == Some(&new_name(&name).unwrap_or_else(|_| name.clone()));
+        // The transaction decides. This saves the hash, and lets the retry after a lost answer pass.
+        if profile.login().is_some() {
+            let is_retry = is_own_name && is_password(ctx, &name, password).await?;
+            return Ok(Code::Conflict.unless(is_retry, "this account has a password already")?);
+        }
+        let imported_name = profile.login_name.filter(|_| is_own_name);
+        let checked_name = imported_name.clone().map_or_else(|| new_name(&name), Ok)?;
+        let password = NewPassword::check(ctx, &checked_name, &password)?;
         admit_hash(ctx, calling_user(ctx)?).await?;
-        account.link(password_proof(ctx, name, password).await?, false).await
+        let proof = match imported_name {
+            Some(name) => Proof::Password { name, hash: password.hash(ctx).await? },
+            None => password_proof(ctx, name, password).await?,
+        };
+        account.link(proof, false).await
     }
 
     /// Changes the calling user's password. Linked devices stay.
@@ -238,10 +285,40 @@ impl Login {
         password: String,
     ) -> CallResult<(), KitError> {
         let account = ctx.get::<AccountService>(user_key(&user)?);
-        let password = NewPassword::check(ctx, profile(&account).await?.require_login()?, &password)?;
+        let profile = profile(&account).await?;
+        let password =
+            NewPassword::check(ctx, profile.name_or_address().ok_or_else(no_password)?, &password)?;
         account.recover(password.hash(ctx).await?).await?;
         ctx.user(&user).kick("the password was reset").await?;
         Ok(())
+    }
+}
+
+impl LoginRef {
+    /// As [`by_provider_with`](Self::by_provider_with), without an attempt.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn by_provider(
+        &self,
+        provider: String,
+        proof: String,
+        create: bool,
+    ) -> CallResult<DeviceLogin, KitError> {
+        self.by_provider_with(provider, proof, create, None).await
+    }
+
+    /// As [`link_provider_with`](Self::link_provider_with), without an attempt.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn link_provider(
+        &self,
+        provider: String,
+        proof: String,
+        password: Option<String>,
+    ) -> CallResult<(), KitError> {
+        self.link_provider_with(provider, proof, password, None).await
     }
 }
 
@@ -261,7 +338,10 @@ impl NewPassword {
 
 /// Returns the device's user, and whether this call has made it.
 async fn device_user(ctx: &Ctx<Login>, secret: &str, create: bool) -> CallResult<(String, bool), KitError> {
-    let key = device_key(secret)?;
+    let key = match device_key(secret) {
+        Ok(key) => key,
+        Err(error) => return Ok((imported_device_user(ctx, secret).await?.ok_or(error)?, false)),
+    };
     let device = credential(ctx, &key)?;
     if let Some(user) = device.owner().await? {
         return Ok((user, false));
@@ -337,9 +417,10 @@ async fn old_and_new_hash(
 ) -> CallResult<(PasswordHash, PasswordHash), KitError> {
     let profile = profile(&own_account(ctx)?).await?;
     let name = profile.require_login()?;
-    let new = NewPassword::check(ctx, name, new)?;
-    let (_, checked) = verify(ctx, name, old).await?;
-    Ok((checked, new.hash(ctx).await?))
+    let next = NewPassword::check(ctx, name, new)?;
+    // After a lost answer, the retry finds the new password in place.
+    let (_, checked) = verify_any(ctx, name, vec![old, new.to_owned()]).await?;
+    Ok((checked, next.hash(ctx).await?))
 }
 
 async fn profile(account: &AccountRef) -> Result<Profile, PlatformError> {

@@ -5,8 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use millet::all::*;
 
-use super::{Settings, credentials::find_name, email, profile::AccountService};
-use crate::{KitError, keys::user_key, names::NameKeys};
+use super::{
+    Settings,
+    credentials::{find_name, link_credential},
+    email,
+    profile::AccountService,
+    providers,
+};
+use crate::{Code, KitError, keys::user_key, names::NameKeys};
 
 /// Accounts that one turn reads at a time.
 const PARALLEL_READS: usize = 32;
@@ -44,10 +50,27 @@ pub async fn display_names(
 /// # Errors
 /// Those of a call.
 pub async fn user_by_name(ctx: &Ctx<impl Grain>, login_name: &str) -> CallResult<Option<String>, KitError> {
-    if NameKeys::of(login_name).is_err() && !email::is_address(login_name) {
+    if NameKeys::of_login(login_name).is_err() && !email::is_address(login_name) {
         return Ok(None);
     }
     find_name(ctx, login_name).await?.owner().await
+}
+
+/// The user who has linked this identity of a provider. A Steam id may be in any notation. Not for a transaction.
+///
+/// # Errors
+/// `not_found` for a provider that is not declared, and those of a call.
+pub async fn user_by_link(
+    ctx: &Ctx<impl Grain>,
+    provider: &str,
+    subject: &str,
+) -> CallResult<Option<String>, KitError> {
+    let subject = match providers::read_subject(ctx, provider, subject) {
+        // Older releases have imported any text.
+        Err(KitError { code: Code::Invalid, .. }) => subject.to_owned(),
+        read => read?,
+    };
+    link_credential(ctx, provider, &subject)?.owner().await
 }
 
 pub(crate) fn is_installed(ctx: &Ctx<impl Grain>) -> bool {

@@ -33,6 +33,11 @@ impl PasswordHash {
         Ok(Self { rounds: 0, salt: draw(ctx), hash: [0; 32], imported: Some(hash.to_owned()) })
     }
 
+    /// Another system's hash as it was given. Empty for the kit's own.
+    pub(super) fn imported_text(&self) -> &str {
+        self.imported.as_deref().unwrap_or_default()
+    }
+
     /// False if this password may fit despite a typing error, which a new hash would keep.
     pub(super) fn is_renewed_by(&self, password: &str) -> bool {
         self.imported.as_ref().is_none_or(|hash| !imported_hash::may_ignore_end(hash, password))

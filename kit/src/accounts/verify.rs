@@ -4,7 +4,8 @@ use millet::all::*;
 
 use super::{
     Settings,
-    credentials::{CredentialRef, WRONG, find_name},
+    credentials::{CredentialRef, WRONG, credential, find_name, imported_device_key},
+    email,
     limits::{LimitsRef, admit_hash, of_address, pass_if_unknown},
     password_rules::{TYPED_BYTES, normalized},
     passwords::{HasherService, PasswordHash},
@@ -22,8 +23,37 @@ pub(super) async fn verify(
     name: &str,
     password: String,
 ) -> CallResult<(String, PasswordHash), KitError> {
-    Code::Forbidden.unless(password.len() <= TYPED_BYTES, WRONG)?;
-    count_if_wrong(ctx, try_name(ctx, name, password)).await
+    verify_any(ctx, name, vec![password]).await
+}
+
+/// As [`verify`], if any of these is the password. They count as one try.
+pub(super) async fn verify_any(
+    ctx: &Ctx<impl Grain>,
+    name: &str,
+    passwords: Vec<String>,
+) -> CallResult<(String, PasswordHash), KitError> {
+    Code::Forbidden.unless(passwords.iter().all(|password| password.len() <= TYPED_BYTES), WRONG)?;
+    count_if_wrong(ctx, try_name(ctx, name, passwords)).await
+}
+
+/// As [`verify`], but a wrong password is no error.
+pub(super) async fn is_password(
+    ctx: &Ctx<impl Grain>,
+    name: &str,
+    password: String,
+) -> CallResult<bool, KitError> {
+    Ok(unless_wrong(verify(ctx, name, password).await)?.is_some())
+}
+
+/// The user of a secret that is too short for a new device. It can be guessed, so a miss counts as a wrong password.
+pub(super) async fn imported_device_user(
+    ctx: &Ctx<impl Grain>,
+    secret: &str,
+) -> CallResult<Option<String>, KitError> {
+    let Ok(key) = imported_device_key(secret) else { return Ok(None) };
+    let device = credential(ctx, &key)?;
+    let check = async { Ok(device.owner().await?.ok_or_else(|| Code::Forbidden.error(WRONG))?) };
+    unless_wrong(count_if_wrong(ctx, check).await)
 }
 
 /// A forged proof counts as a wrong password, since it can cost a request to the provider.
@@ -31,8 +61,9 @@ pub(super) async fn verify_proof(
     ctx: &Ctx<impl Grain>,
     provider: &str,
     proof: &str,
+    attempt: Option<&str>,
 ) -> CallResult<Identity, KitError> {
-    count_if_wrong(ctx, providers::verify(ctx, provider, proof)).await
+    count_if_wrong(ctx, providers::verify(ctx, provider, proof, attempt)).await
 }
 
 /// Passes if the calling user has no password, gives it, or has just given it.
@@ -52,6 +83,13 @@ pub(crate) async fn confirm_password(
     }
 }
 
+fn unless_wrong<T>(answer: CallResult<T, KitError>) -> CallResult<Option<T>, KitError> {
+    match answer {
+        Err(CallError::App(KitError { code: Code::Forbidden, .. })) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 /// Runs a check within the limit of the client's address.
 async fn count_if_wrong<T>(
     ctx: &Ctx<impl Grain>,
@@ -67,14 +105,28 @@ async fn count_if_wrong<T>(
     answer
 }
 
+/// The credential with the password for this name or address. A user who has both keeps it with the name.
+async fn find_password(ctx: &Ctx<impl Grain>, name: &str) -> CallResult<CredentialRef, KitError> {
+    let credential = find_name(ctx, name).await?;
+    if email::is_address(name)
+        && let Some(user) = credential.owner().await?
+    {
+        let profile = ctx.get::<AccountService>(user_key(&user)?).profile().await;
+        if let Some(name) = profile.map_err(PlatformError::from)?.login_name {
+            return find_name(ctx, &name).await;
+        }
+    }
+    Ok(credential)
+}
+
 async fn try_name(
     ctx: &Ctx<impl Grain>,
     name: &str,
-    password: String,
+    passwords: Vec<String>,
 ) -> CallResult<(String, PasswordHash), KitError> {
-    let credential = find_name(ctx, name).await?;
+    let credential = find_password(ctx, name).await?;
     let (user, stored) = credential.begin_try().await?;
-    let fitting = fitting_form(ctx, &user, password, &stored).await;
+    let fitting = fitting_form(ctx, &user, passwords, &stored).await;
     if fitting.is_err() {
         // The caller learns nothing of the password. The reference is detached because the deadline may have passed.
         CredentialRef::from((*credential).clone().detached())
@@ -96,11 +148,11 @@ async fn try_name(
 async fn fitting_form(
     ctx: &Ctx<impl Grain>,
     user: &str,
-    typed: String,
+    passwords: Vec<String>,
     stored: &PasswordHash,
 ) -> CallResult<Option<String>, KitError> {
     admit_hash(ctx, user).await?;
-    let mut forms = vec![normalized(&typed), typed];
+    let mut forms = Vec::from_iter(passwords.into_iter().flat_map(|typed| [normalized(&typed), typed]));
     forms.dedup();
     for form in forms {
         if ctx.get::<HasherService>(0).verify(form.clone(), stored.clone()).await? {

@@ -1,4 +1,4 @@
-//! Finds users by one text, which can be an id, a receipt, an e-mail address, or the beginning of a name.
+//! Finds users by one text, which can be an id, a receipt, a provider's subject, an e-mail address, or the beginning of a name.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const PAGE_NAMES: usize = 50;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SearchPage {
-    /// Each user once: those found by id or receipt first.
+    /// Each user once: those found by id, receipt or link first.
     pub found: Vec<Found>,
     /// Where the next page begins, if there may be one.
     pub next: Option<Named>,
@@ -38,7 +38,7 @@ pub struct SearchPage {
 pub struct Found {
     /// The user's id.
     pub user: String,
-    /// What has matched: `id`, `receipt` or `name`.
+    /// What has matched: `id`, `receipt`, `link` or `name`.
     pub by: String,
     /// Empty without accounts.
     pub profile: Profile,
@@ -58,8 +58,14 @@ pub(super) async fn find(
     if after.is_none() && data.has_purchases {
         let purchases = ctx.get::<CashierService>(CASHIER).find(text.to_owned()).await?;
         matches.extend(purchases.into_iter().filter_map(|purchase| Some((purchase.user?, "receipt"))));
+        let refused = crate::purchases::refused(ctx, Some(text.to_owned()), None).await?.refused;
+        matches.extend(refused.into_iter().filter_map(|row| Some((row.user?, "receipt"))));
     }
-    if after.is_none() && data.has_accounts && text.contains('@') {
+    if after.is_none() && data.has_accounts {
+        for provider in accounts::providers::names(ctx) {
+            matches.extend(accounts::user_by_link(ctx, &provider, text).await?.map(|user| (user, "link")));
+        }
+        // The index takes no prefix as long as some addresses and imported names.
         matches.extend(accounts::user_by_name(ctx, text).await?.map(|user| (user, "name")));
     }
     if data.has_accounts {

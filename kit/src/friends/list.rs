@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::{
     contacts::{Act, Contact, Counts, Relation},
     presence::{self, has_session, listed_online},
+    search::{self, FoundUser},
 };
 use crate::{
     Code, KitError, accounts,
@@ -115,6 +116,12 @@ impl Friends {
         listing.mine = listing.rows.iter().find(|row| row.user == ctx.text_key()).cloned();
         listing.rows = listing.rows.into_iter().skip(skip.unwrap_or(0)).take(PAGE_ROWS).collect();
         Ok(listing)
+    }
+
+    /// The user with this login name, and up to 50 users with this display name. Letter case does not matter.
+    #[client]
+    async fn find(&self, ctx: &Ctx<Self>, name: String) -> CallResult<Vec<FoundUser>, KitError> {
+        search::find(ctx, &name).await
     }
 
     /// Asks a user to be friends. If that user has asked too, they are friends at once.

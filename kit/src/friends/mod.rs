@@ -5,11 +5,13 @@
 mod contacts;
 mod list;
 mod presence;
+mod search;
 
 pub use contacts::{Contact, Counts, Relation};
 pub use list::{Friends, FriendsRef, FriendsService};
 use millet::all::*;
 pub(crate) use presence::listed_online;
+pub use search::FoundUser;
 
 use crate::{KitError, erasure::erase_grain};
 

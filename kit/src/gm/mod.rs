@@ -196,6 +196,7 @@ impl Gm {
             }
             Act::Erase => {
                 if after_board.is_none() {
+                    crate::accounts::keep_ban(ctx, user).await?;
                     data.erase_grains(ctx, &user_key(user)?).await?;
                 }
                 if let Some(last) = data.erase_scores(ctx, user, after_board).await? {

@@ -7,7 +7,7 @@ use millet::{NodeBuilder, prelude::Grain, reminders::Schedule};
 use super::Kit;
 use crate::{
     KitError,
-    accounts::{Account, Credential, Hasher, Import, Limits, Login, providers},
+    accounts::{Account, Credential, Hasher, Import, ImportUser, Limits, Login, providers},
     chat, desk, friends,
     gm::{self, Gm},
     mail::{Bulletin, MailRules, Mailbox},
@@ -107,7 +107,8 @@ impl Kit {
         node = node.kit_grain::<Hasher>().kit_grain::<Credential>().kit_grain::<Limits>();
         node = node.kit_grain::<Login>().kit_grain::<Account>().ensure_grain::<Names>();
         if !self.import_tokens.is_empty() {
-            node = node.open_to::<Import>(&borrowed(&self.import_tokens));
+            let tokens = borrowed(&self.import_tokens);
+            node = node.open_to::<Import>(&tokens).open_to::<ImportUser>(&tokens);
         }
         if self.has_own_data {
             node = node.kit_grain::<OwnData>();

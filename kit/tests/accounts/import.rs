@@ -6,7 +6,7 @@ use super::*;
 use crate::guest::stored_text;
 
 // Hashes of `password`, from the test vectors of the crates bcrypt and argon2.
-const BCRYPT: &str = "$2a$04$UuTkLRZZ6QofpDOlMz32MuuxEHA43WOemOYHPz6.SjsVsyO1tDU96";
+pub const BCRYPT: &str = "$2a$04$UuTkLRZZ6QofpDOlMz32MuuxEHA43WOemOYHPz6.SjsVsyO1tDU96";
 const ARGON2: &str = "$argon2id$v=19$m=256,t=2,p=1$c29tZXNhbHQ$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/4";
 
 #[tokio::test(start_paused = true)]
@@ -67,7 +67,7 @@ async fn an_imported_address_logs_in_and_is_no_name() {
     assert!(login.import(with("17", ADDRESS)).await.unwrap());
     assert!(!login.import(with("17", ADDRESS)).await.unwrap());
     assert_eq!(code(login.import(with("18", &ADDRESS.to_uppercase())).await), Code::Conflict);
-    for user in [with("18", "bob"), with("18", "<b>@x"), with("18", "b@x").password("bob", BCRYPT)] {
+    for user in [with("18", "bob"), with("18", "<b>@x"), ImportedUser::new("18").password("b@x", BCRYPT)] {
         assert_eq!(code(login.import(user).await), Code::Invalid);
     }
     assert_refused(by_name(&cluster, "register", "bob@example.com", GOOD).await, "a name has");

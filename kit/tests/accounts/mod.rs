@@ -2,6 +2,7 @@
 
 mod devices;
 mod import;
+mod import_rows;
 mod links;
 mod names;
 mod own_data;

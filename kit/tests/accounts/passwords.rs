@@ -109,3 +109,21 @@ async fn hashes_are_counted_for_their_user() {
         assert_refused(answer, "too many calls");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_link_and_a_change_of_password_can_be_retried_after_a_lost_answer() {
+    let cluster = start(describe).await;
+    let ada = cluster.player(0);
+    let user = ask(&ada, "Login.device", device("a")).await.unwrap();
+    for (route, args) in [
+        ("Login/0.link_password", ada_with("first one")),
+        ("Login/0.change_password", json!({ "old": "first one", "new": "second one" })),
+        ("Login/0.change_password_and_unlink", json!({ "old": "second one", "new": GOOD })),
+    ] {
+        for _ in 0..2 {
+            ask(&ada, route, args.clone()).await.unwrap();
+        }
+    }
+    assert_refused(ask(&ada, "Login/0.link_password", ada_with("first one")).await, "has a password");
+    assert_eq!(log_in(&cluster, "password", ada_with(GOOD)).await.unwrap(), user);
+}

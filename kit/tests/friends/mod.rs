@@ -2,6 +2,7 @@
 
 mod cost;
 mod presence;
+mod search;
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
 //! Logins with identity providers, through the clients' routes. Every provider is a local stand-in.
 
+mod apple;
 mod https;
 mod openid;
+mod repeats;
 mod steam;
 mod studio;
 

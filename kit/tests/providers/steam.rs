@@ -3,10 +3,21 @@
 use std::time::Duration;
 
 use millet::testing::*;
-use millet_kit::{Kit, accounts::providers::Provider};
+use millet_kit::{
+    Kit,
+    accounts::{ImportedUser, LoginService, providers::Provider},
+    desk::{DESK, DeskService},
+    gm::{By, GM, GmService},
+};
 
 use super::{assert_no_account, assert_outage, assert_refused, log_in, start_with};
-use crate::stand_in::{Seen, StandIn};
+use crate::{
+    accounts::device,
+    friends::erase,
+    game::WEEK,
+    guest::stored_text,
+    stand_in::{Seen, StandIn},
+};
 
 const KEY: &str = "5EC2E7C0FFEE";
 
@@ -18,7 +29,8 @@ fn answer(request: &Seen) -> (u16, String) {
     match &request.param("ticket").unwrap()[..2] {
         "AA" => ok(player("76561197960265729")),
         "BB" => ok(player("76561197960265730")),
-        "CC" => ok(error(102)),
+        "DE" if request.param("appid").unwrap() == "481" => ok(player("76561197960265729")),
+        "CC" | "DE" => ok(error(102)),
         "E1" => (403, request.query.clone()),
         "E2" => (429, request.query.clone()),
         "E3" => (200, request.query.clone()),
@@ -30,8 +42,8 @@ fn answer(request: &Seen) -> (u16, String) {
 
 async fn start() -> (Cluster, StandIn) {
     let steam = StandIn::start(answer);
-    let provider = Provider::steam(480, KEY, "game & login").url(&steam.url());
-    (start_with(Kit::new().provider("steam", provider)).await, steam)
+    let provider = Provider::steam(480, KEY, "game & login").app_id(481).url(&steam.url());
+    (start_with(Kit::new().provider("steam", provider).desk()).await, steam)
 }
 
 #[tokio::test(start_paused = true)]
@@ -45,6 +57,58 @@ async fn a_ticket_logs_its_player_in_once() {
     for ticket in ["aa01", "Aa01", "aa010000"] {
         assert_refused(log_in(&cluster, "steam", ticket).await, "used already");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_demo_with_its_own_app_id_has_the_same_accounts() {
+    let (cluster, _steam) = start().await;
+    let user = log_in(&cluster, "steam", "de01").await.unwrap();
+    assert_eq!(log_in(&cluster, "steam", "aa01").await.unwrap(), user);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_id_in_any_notation_is_imported_logs_in_and_is_found_at_the_desk() {
+    let (cluster, _steam) = start().await;
+    let (login, desk) = (cluster.get::<LoginService>(0), cluster.get::<DeskService>(DESK));
+    for (n, id) in ["STEAM_0:0:1", "76561197960265730 ", "[U:1:2]", "steam_1:0:1"].into_iter().enumerate() {
+        let mut user = ImportedUser::new("veteran");
+        user.links.insert("steam".into(), id.into());
+        assert_eq!(login.import(user).await.unwrap(), n == 0, "{id}");
+        let found = desk.search(id.into(), None).await.unwrap().found;
+        assert_eq!(Vec::from_iter(found.iter().map(|it| [&it.user, &it.by])), [["veteran", "link"]]);
+    }
+    assert_eq!(log_in(&cluster, "steam", "bb01").await.unwrap(), "veteran");
+    assert!(desk.search("76561197960265729".into(), None).await.unwrap().found.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ban_outlasts_an_erasure_until_it_is_lifted_or_ends() {
+    let (cluster, _steam) = start().await;
+    let (gm, by, mut users) = (cluster.get::<GmService>(GM), || By::new("eve", "ticket 7"), Vec::new());
+    for player in ["aa", "bb"] {
+        let user =
+            log_in(&cluster, "steam", &format!("{player}01")).await.unwrap().as_str().unwrap().to_owned();
+        gm.ban(by(), user.clone(), WEEK.as_secs() + 3_600, "cheating".into()).await.unwrap();
+        erase(&cluster, &user).await;
+        assert_refused(log_in(&cluster, "steam", &format!("{player}02")).await, "banned account: cheating");
+        users.push(user);
+    }
+    let guest = cluster.player(0);
+    guest.call("kit.Login.device", device("a")).await.unwrap();
+    let link = async || {
+        guest.call("kit.Login/0.link_provider", json!({ "provider": "steam", "proof": "aa03" })).await
+    };
+    assert_refused(link().await, "banned account");
+    cluster.node(0).user(&users[0]).unban().await.unwrap();
+    link().await.unwrap();
+
+    let names_user = async || stored_text(&cluster, "kit.Credential").await.contains(&users[1]);
+    cluster.skip(WEEK).await;
+    pass(Duration::from_secs(60)).await;
+    assert!(names_user().await);
+    cluster.skip(WEEK).await;
+    eventually(async || (!names_user().await).then_some(())).await;
+    assert_ne!(log_in(&cluster, "steam", "bb03").await.unwrap(), users[1]);
 }
 
 #[tokio::test(start_paused = true)]

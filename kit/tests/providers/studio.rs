@@ -76,6 +76,11 @@ impl Studio {
         state.kid += 1;
     }
 
+    /// The page of its keys, for another stand-in.
+    pub fn keys(&self) -> String {
+        self.state.lock().unwrap().keys().to_string()
+    }
+
     pub fn answer_with(&self, status: u16) {
         self.state.lock().unwrap().status = status;
     }
@@ -86,14 +91,19 @@ impl Studio {
 }
 
 impl State {
-    fn answer(&self, request: &Seen) -> (u16, String) {
-        let (url, mut jwk) = (format!("http://{}", request.header("host").unwrap()), self.key.jwk());
+    fn keys(&self) -> Value {
+        let mut jwk = self.key.jwk();
         jwk["kid"] = json!(self.kid.to_string());
+        json!({ "keys": [jwk] })
+    }
+
+    fn answer(&self, request: &Seen) -> (u16, String) {
+        let url = format!("http://{}", request.header("host").unwrap());
         let page = match request.path.as_str() {
             "/.well-known/openid-configuration" => {
                 json!({ "issuer": url, "jwks_uri": format!("{url}/keys") })
             }
-            "/keys" => json!({ "keys": [jwk] }),
+            "/keys" => self.keys(),
             _ => return (404, String::new()),
         };
         (self.status, page.to_string())

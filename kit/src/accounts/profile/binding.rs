@@ -4,7 +4,7 @@ use std::mem::take;
 
 use millet::all::*;
 
-use super::{Account, Link, MAX_DEVICES, Profile, Proof};
+use super::{Account, Link, MAX_DEVICES, Profile, Proof, no_password};
 use crate::{
     Code, KitError, Named,
     accounts::{
@@ -21,6 +21,7 @@ use crate::{
 const MAX_LINKS: u32 = 1_000;
 /// Closing an account releases all its links in one transaction.
 const MAX_PROVIDERS: usize = 16;
+const HAS_PASSWORD: &str = "this account has a password already";
 
 impl Account {
     pub(super) fn credential_count(&self) -> usize {
@@ -28,14 +29,16 @@ impl Account {
     }
 
     pub(super) fn has_password(&self) -> bool {
-        self.profile.login_name.is_some() || self.email.is_some()
+        (self.profile.login_name.is_some() || self.email.is_some()) && !self.imported.lacks_password
     }
 
     pub(super) fn has(&self, proof: &Proof) -> bool {
         match proof {
             Proof::Device { key } => self.devices.contains(key),
-            Proof::Password { name, .. } => self.profile.login_name.as_ref() == Some(name),
-            Proof::Email { address, .. } => self.email.as_ref() == Some(address),
+            Proof::Password { name, .. } | Proof::Name { name } => {
+                self.profile.login_name.as_ref() == Some(name)
+            }
+            Proof::Email { address, .. } | Proof::Address { address } => self.email.as_ref() == Some(address),
             Proof::Provider { provider, subject, .. } => {
                 self.links.iter().any(|link| link.provider == *provider && link.subject == *subject)
             }
@@ -74,16 +77,14 @@ impl Account {
                     .unless(self.devices.len() <= MAX_DEVICES, "too many devices; unlink them first")?;
                 credential(ctx, &key)?.bind(user, None).await
             }
-            Proof::Password { name, hash } => {
-                Code::Conflict.unless(!self.has_password(), "this account has a password already")?;
-                name_credential(ctx, &NameKeys::of(&name)?.into_new(ctx))?.bind(user, Some(hash)).await?;
-                Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
-            }
+            Proof::Password { name, hash } => self.bind_name(ctx, name, Some(hash)).await,
+            Proof::Name { name } => self.bind_name(ctx, name, None).await,
             Proof::Email { address, hash } => {
-                email_credential(ctx, &address)?.bind(user.clone(), Some(hash)).await?;
-                *self.email = Some(address.clone());
-                Ok(ctx.send::<NamesService>(USERS).insert(Named { name: address, id: user })?)
+                Code::Conflict.unless(!self.has_password(), HAS_PASSWORD)?;
+                self.bind_address(ctx, address).await?;
+                self.set_password(ctx, hash).await
             }
+            Proof::Address { address } => self.bind_address(ctx, address).await,
             Proof::Provider { provider, subject, shown } => {
                 self.admit_link(ctx, counts)?;
                 link_credential(ctx, &provider, &subject)?.bind_link(user, shown).await?;
@@ -100,12 +101,12 @@ impl Account {
         }
     }
 
-    /// The credential of the login name or the e-mail address.
+    /// The credential that has the password, or would get it: that of the login name, or else that of the address.
     pub(super) async fn password(&self, ctx: &Ctx<Self>) -> CallResult<CredentialRef, KitError> {
-        if let Some(address) = self.email.as_deref() {
-            return Ok(email_credential(ctx, address)?);
-        }
-        let keys = NameKeys::of(self.profile.require_login()?)?;
+        let Some(name) = &self.profile.login_name else {
+            return Ok(email_credential(ctx, self.email.as_deref().ok_or_else(no_password)?)?);
+        };
+        let keys = NameKeys::of_login(name)?;
         if let Some(legacy) = keys.legacy {
             let legacy = name_credential(ctx, &legacy)?;
             if legacy.belongs_to(ctx.text_key().to_owned()).await? {
@@ -127,6 +128,15 @@ impl Account {
         credential.bind(ctx.text_key().to_owned(), Some(hash)).await
     }
 
+    pub(super) async fn set_password(
+        &mut self,
+        ctx: &Ctx<Self>,
+        hash: PasswordHash,
+    ) -> CallResult<(), KitError> {
+        self.note_password(true);
+        self.password(ctx).await?.bind(ctx.text_key().to_owned(), Some(hash)).await
+    }
+
     pub(super) async fn release_devices(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         for key in take(&mut *self.devices) {
             credential(ctx, &key)?.release().await?;
@@ -143,6 +153,41 @@ impl Account {
             }
         }
         self.release_devices(ctx).await
+    }
+
+    /// It replaces a name that was imported without a password.
+    async fn bind_name(
+        &mut self,
+        ctx: &Ctx<Self>,
+        name: String,
+        hash: Option<PasswordHash>,
+    ) -> CallResult<(), KitError> {
+        Code::Conflict.unless(!self.has_password(), HAS_PASSWORD)?;
+        if self.profile.login_name.is_some() {
+            self.password(ctx).await?.release().await?;
+        }
+        self.note_password(hash.is_some());
+        let credential = name_credential(ctx, &NameKeys::of_login(&name)?.into_new(ctx))?;
+        credential.bind(ctx.text_key().to_owned(), hash).await?;
+        Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
+    }
+
+    async fn bind_address(&mut self, ctx: &Ctx<Self>, address: String) -> CallResult<(), KitError> {
+        if let Some(own) = self.email.as_ref() {
+            return Ok(Code::Conflict.unless(*own == address, "this account has another address")?);
+        }
+        let user = ctx.text_key().to_owned();
+        email_credential(ctx, &address)?.bind(user.clone(), None).await?;
+        self.note_password(self.has_password());
+        *self.email = Some(address.clone());
+        Ok(ctx.send::<NamesService>(USERS).insert(Named { name: address, id: user })?)
+    }
+
+    fn note_password(&mut self, has_password: bool) {
+        // Mutable access would store the state for every user.
+        if self.imported.lacks_password == has_password {
+            self.imported.lacks_password = !has_password;
+        }
     }
 
     fn admit_link(&mut self, ctx: &Ctx<Self>, counts: bool) -> Result<(), KitError> {

@@ -1,6 +1,7 @@
 //! A user's names and credentials. It keeps the index of users' names current, in which GMs search.
 
 mod binding;
+mod imported;
 mod tokens;
 
 use std::{collections::BTreeSet, time::Duration};
@@ -8,8 +9,11 @@ use std::{collections::BTreeSet, time::Duration};
 use millet::all::*;
 use serde::{Deserialize, Serialize};
 
+use self::imported::Imported;
+pub use self::imported::{ImportOutcome, ImportedBan};
+pub(super) use self::imported::{Parts, Rollback};
 use super::{
-    credentials::{credential, link_credential},
+    credentials::{credential, email_credential, link_credential},
     passwords::PasswordHash,
     providers::Identity,
     refresh::{Families, RefreshToken, Session},
@@ -50,6 +54,8 @@ pub struct Account {
     links: Persistent<Vec<Link>>,
     #[state("refresh_tokens", secret)]
     families: Persistent<Families>,
+    #[state("imported", secret)]
+    imported: Persistent<Imported>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -73,9 +79,12 @@ pub struct Profile {
     pub first_login_ms: Option<u64>,
     /// When the latest one began.
     pub last_login_ms: Option<u64>,
-    /// The address that an imported user has instead of a login name. Do not show it to other users.
+    /// An imported user's address. Do not show it to other users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
+    /// Whether the login name or the address was imported without a password, and has none yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_password: bool,
 }
 
 /// A device that can log in to an account.
@@ -99,7 +108,7 @@ pub struct Link {
 }
 
 /// A way to log in.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub enum Proof {
     Device { key: String },
     Password { name: String, hash: PasswordHash },
@@ -107,6 +116,9 @@ pub enum Proof {
     Provider { provider: String, subject: String, shown: Option<Identity> },
     // Only an import has one.
     Email { address: String, hash: PasswordHash },
+    // An import has these without a password. An address shares that of the login name.
+    Name { name: String },
+    Address { address: String },
 }
 
 #[millet::grain(name = "kit.Account", key = text)]
@@ -114,7 +126,8 @@ impl Account {
     /// The user's own profile.
     #[client]
     async fn profile(&self) -> Profile {
-        Profile { email: self.email.clone(), ..self.profile.clone() }
+        let lacks_password = self.imported.lacks_password;
+        Profile { email: self.email.clone(), lacks_password, ..self.profile.clone() }
     }
 
     /// The name that other users see.
@@ -232,10 +245,14 @@ impl Account {
         if !self.families.is_empty() {
             *self.families = Families::default();
         }
-        if self.has_password() {
+        if self.profile.login_name.is_some() {
             self.password(ctx).await?.release().await?;
         }
+        if self.imported.has_digests() {
+            self.imported.clear(ctx).await?;
+        }
         if let Some(name) = self.email.clone() {
+            email_credential(ctx, &name)?.release().await?;
             ctx.send::<NamesService>(USERS).remove(Named { name, id: ctx.text_key().to_owned() })?;
             self.email.clear(ctx).await?;
         }
@@ -258,7 +275,7 @@ impl Account {
         self.bind(ctx, proof, is_new_user).await
     }
 
-    /// For `kit.Login`: makes the account of an imported user. False if that was done before.
+    /// For `kit.Login`: as `import_parts`, for older nodes. False if nothing has changed.
     #[transaction]
     async fn import(
         &mut self,
@@ -266,15 +283,29 @@ impl Account {
         proofs: Vec<Proof>,
         display_name: Option<String>,
     ) -> CallResult<bool, KitError> {
-        if proofs.iter().any(|proof| self.has(proof)) {
-            return Ok(false);
+        Ok(self.add_parts(ctx, Parts { proofs, display_name, ban: None }).await? != ImportOutcome::Unchanged)
+    }
+
+    /// For `kit.Login`: makes the account of an imported user, or adds what a repeat brings.
+    #[transaction]
+    async fn import_parts(
+        &mut self,
+        ctx: &Ctx<Self>,
+        parts: Parts,
+        dry_run: bool,
+    ) -> CallResult<ImportOutcome, Rollback> {
+        match self.add_parts(ctx, parts).await {
+            Ok(outcome) if dry_run => Err(CallError::App(Rollback::DryRun(outcome))),
+            Ok(outcome) => Ok(outcome),
+            Err(CallError::App(error)) => Err(CallError::App(Rollback::Refused(error))),
+            Err(CallError::Platform(error)) => Err(CallError::Platform(error)),
         }
-        Code::Conflict.unless(self.is_empty(), "another user has this id")?;
-        self.set_profile(ctx, Profile { display_name, ..Profile::default() })?;
-        for proof in proofs {
-            self.bind(ctx, proof, true).await?;
-        }
-        Ok(true)
+    }
+
+    /// The grain sends this to itself, because an import's transaction cannot ban.
+    async fn impose_ban(&mut self, ctx: &Ctx<Self>, ban: ImportedBan) -> Result<(), PlatformError> {
+        let time = Duration::from_millis(ban.until_ms.unwrap_or(u64::MAX).saturating_sub(now_ms(ctx)));
+        ctx.user(ctx.text_key()).ban(time, ban.message).await
     }
 
     /// For `kit.Login`: returns the next refresh token. It is no transaction, because refusing a reuse stores a change.
@@ -337,7 +368,7 @@ impl Account {
         self.cooldowns.link_pause_end_ms = now_ms(ctx) + LINK_PAUSE_MS;
         self.end_tokens(ctx)?;
         self.release_devices_and_links(ctx).await?;
-        self.password(ctx).await?.bind(ctx.text_key().to_owned(), Some(hash)).await
+        self.set_password(ctx, hash).await
     }
 }
 
@@ -348,7 +379,7 @@ impl Account {
     }
 
     fn is_empty(&self) -> bool {
-        *self.profile == Profile::default() && self.credential_count() == 0
+        *self.profile == Profile::default() && self.email.is_none() && self.credential_count() == 0
     }
 
     fn set_profile(&mut self, ctx: &Ctx<Self>, profile: Profile) -> Result<(), PlatformError> {
@@ -374,16 +405,24 @@ impl Cooldowns {
 impl Profile {
     /// The name or the address that goes with the password.
     pub(super) fn login(&self) -> Option<&str> {
+        self.name_or_address().filter(|_| !self.lacks_password)
+    }
+
+    pub(super) fn name_or_address(&self) -> Option<&str> {
         self.login_name.as_deref().or(self.email.as_deref())
     }
 
     pub(super) fn require_login(&self) -> Result<&str, KitError> {
-        self.login().ok_or_else(|| Code::NotFound.error("this account has no password; link one"))
+        self.login().ok_or_else(no_password)
     }
 
     fn names(&self) -> BTreeSet<String> {
         self.display_name.iter().chain(&self.login_name).cloned().collect()
     }
+}
+
+pub(super) fn no_password() -> KitError {
+    Code::NotFound.error("this account has no password; link one")
 }
 
 fn device_id(key: &str) -> String {

@@ -1,4 +1,4 @@
-//! A verified subject, and the record that lets each of its proofs count once.
+//! A verified subject, and the record that lets each of its proofs count for one client.
 
 use std::time::Duration;
 
@@ -23,6 +23,9 @@ pub struct Identity {
     /// The provider's id of the user: 1 to 255 bytes.
     pub subject: String,
     pub(super) proof: Fingerprint,
+    /// Whether the game lets anybody show this provider's proofs again.
+    #[serde(default)]
+    pub(super) may_repeat: bool,
 }
 
 /// Recognizes a proof, but cannot replace it.
@@ -31,14 +34,24 @@ pub(super) struct Fingerprint {
     digest: String,
     issued_ms: u64,
     expires_ms: u64,
+    /// Recognizes the client that has shown it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    attempt: Option<String>,
 }
 
 impl Fingerprint {
     pub(super) fn new(proof: &str, issued_ms: u64, expires_ms: u64) -> Self {
-        let digest =
-            BASE64_URL_SAFE_NO_PAD.encode(&digest(&SHA256, proof.as_bytes()).as_ref()[..DIGEST_BYTES]);
-        Self { digest, issued_ms, expires_ms }
+        Self { digest: short_digest(proof), issued_ms, expires_ms, attempt: None }
     }
+
+    /// A client may use one attempt for all its proofs, so the proof salts its digest.
+    pub(super) fn shown_by(self, attempt: Option<&str>) -> Self {
+        Self { attempt: attempt.map(|attempt| short_digest(&format!("{}{attempt}", self.digest))), ..self }
+    }
+}
+
+fn short_digest(text: &str) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(&digest(&SHA256, text.as_bytes()).as_ref()[..DIGEST_BYTES])
 }
 
 /// The proofs with which one subject has logged in or linked.
@@ -54,12 +67,17 @@ pub struct UsedProofs {
 }
 
 impl UsedProofs {
-    /// Records the proof, or refuses it as a replay and changes nothing.
+    /// Records the proof, or refuses it as a replay and changes nothing. A repeat with the same attempt passes.
     pub(crate) fn admit(&mut self, identity: &Identity, now_ms: u64) -> Result<(), KitError> {
         let proof = &identity.proof;
+        let is_retry =
+            proof.attempt.is_some() && self.recent.iter().any(|used| used.attempt == proof.attempt);
+        if is_retry || identity.may_repeat {
+            return Ok(());
+        }
         Code::Forbidden.unless(
             proof.issued_ms >= self.oldest_ms && self.recent.iter().all(|used| used.digest != proof.digest),
-            "this proof was used already; get a new one from the provider",
+            "this proof was used already; get a new one from the provider, or send the attempt of its first use",
         )?;
         let expires_ms =
             if proof.expires_ms == u64::MAX { now_ms + ASSUMED_LIFETIME_MS } else { proof.expires_ms };

@@ -9,16 +9,20 @@ const INVALID_PARAMETER: u64 = 3;
 /// The codes from here on concern the ticket, such as 101, "Invalid ticket". Lower ones count as Steam's own failures.
 const FIRST_TICKET_ERROR: u64 = 100;
 const OTHER_APP: u64 = 102;
+/// A ticket can cost a request for each, and a login has five seconds.
+const MAX_APPS: usize = 4;
 
 #[derive(Clone)]
 pub(super) struct Steam {
     pub(super) url: String,
-    /// All of the query but the ticket. It holds the publisher's key.
+    app_ids: Vec<u32>,
+    /// All of the query but the app and the ticket. It holds the publisher's key.
     query: String,
 }
 
 /// No text quotes Steam's answer, because an error page may repeat the URL with the key.
 pub(super) enum TicketError {
+    OtherApp,
     Refused(String),
     Unavailable(String),
 }
@@ -27,14 +31,27 @@ impl Steam {
     pub(super) fn new(app_id: u32, key: &str, identity: &str) -> Self {
         Self {
             url: URL.into(),
-            query: format!("key={}&appid={app_id}&identity={}", escape(key), escape(identity)),
+            app_ids: vec![app_id],
+            query: format!("key={}&identity={}", escape(key), escape(identity)),
         }
+    }
+
+    pub(super) fn add_app(&mut self, app_id: u32) {
+        assert!(self.app_ids.len() < MAX_APPS, "Steam takes up to {MAX_APPS} app ids");
+        self.app_ids.push(app_id);
     }
 
     /// The player's 64-bit Steam id, in decimal. For a borrowed game it is not the owner's.
     pub(super) async fn player(&self, https: &Https, ticket: &str) -> Result<String, TicketError> {
-        let request = Request::get(format!("{}?{}&ticket={}", self.url, self.query, escape(ticket)));
-        read(&https.send(request).await.map_err(|error| TicketError::Unavailable(error.to_string()))?)
+        for app_id in &self.app_ids {
+            let url = format!("{}?{}&appid={app_id}&ticket={}", self.url, self.query, escape(ticket));
+            let answer = https.send(Request::get(url)).await;
+            match read(&answer.map_err(|error| TicketError::Unavailable(error.to_string()))?) {
+                Err(TicketError::OtherApp) => {}
+                verdict => return verdict,
+            }
+        }
+        Err(TicketError::OtherApp)
     }
 }
 
@@ -51,7 +68,7 @@ fn read(answer: &Response) -> Result<String, TicketError> {
     let params = &page["response"]["params"];
     let id = params["steamid"].as_str().and_then(|id| id.parse::<u64>().ok());
     match (page["response"]["error"]["errorcode"].as_u64(), id) {
-        (Some(OTHER_APP), _) => Err(Refused("it is for another app".into())),
+        (Some(OTHER_APP), _) => Err(TicketError::OtherApp),
         (Some(code @ (INVALID_PARAMETER | FIRST_TICKET_ERROR..)), _) => {
             Err(Refused(format!("Steam answers with the error {code}; get a new ticket")))
         }

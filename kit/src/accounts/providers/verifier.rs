@@ -18,7 +18,12 @@ use super::{
     provider::{Protocol, Provider},
     steam::{Steam, TicketError},
 };
-use crate::{Code, KitError, clock::now_ms, error::check_size};
+use crate::{
+    Code, KitError,
+    accounts::secrets::{check_attempt, sha256},
+    clock::now_ms,
+    error::check_size,
+};
 
 /// ID tokens have one or two KiB.
 const TOKEN_BYTES: usize = 16 << 10;
@@ -28,23 +33,48 @@ const TICKET_DIGITS: usize = 5_120;
 const LOG_PERIOD_MS: u64 = 10_000;
 
 /// A node's providers by name.
-struct Verifiers(BTreeMap<String, Verifier>);
+pub(super) struct Verifiers(BTreeMap<String, (Provider, Verifier)>);
 
 enum Verifier {
     OpenId(Box<Issuer>),
     Steam { steam: Steam, logged_period: AtomicU64 },
 }
 
+impl Verifiers {
+    pub(super) fn find(&self, name: &str) -> Result<&Provider, KitError> {
+        self.entry(name).map(|(provider, _)| provider)
+    }
+
+    fn entry(&self, name: &str) -> Result<&(Provider, Verifier), KitError> {
+        self.0.get(name).ok_or_else(|| {
+            let names = Vec::from_iter(self.0.keys());
+            Code::NotFound.error(format!("no such provider; this game has {names:?}"))
+        })
+    }
+}
+
 pub(crate) fn install(node: NodeBuilder, providers: &BTreeMap<String, Provider>) -> NodeBuilder {
-    let verifier = |provider: &Provider| match &provider.0 {
+    let verifier = |provider: &Provider| match &provider.protocol {
         Protocol::OpenId(openid) => Verifier::OpenId(Box::new(openid.issuer())),
         Protocol::Steam(steam) => Verifier::Steam { steam: steam.clone(), logged_period: AtomicU64::new(0) },
     };
-    node.resource(Verifiers(providers.iter().map(|(name, it)| (name.clone(), verifier(it))).collect()))
+    let entries = providers.iter().map(|(name, it)| (name.clone(), (it.clone(), verifier(it))));
+    node.resource(Verifiers(entries.collect()))
 }
 
 pub(crate) fn is_declared(ctx: &Ctx<impl Grain>, provider: &str) -> bool {
     ctx.resource::<Verifiers>().is_ok_and(|verifiers| verifiers.0.contains_key(provider))
+}
+
+/// The names of the declared providers.
+pub(crate) fn names(ctx: &Ctx<impl Grain>) -> Vec<String> {
+    ctx.resource::<Verifiers>().map(|verifiers| verifiers.0.keys().cloned().collect()).unwrap_or_default()
+}
+
+/// A subject that somebody has typed or exported, as a login at this provider yields it.
+pub(crate) fn read_subject(ctx: &Ctx<impl Grain>, provider: &str, typed: &str) -> Result<String, KitError> {
+    let verifiers = ctx.resource::<Verifiers>().map_err(|_| Code::NotFound.error("install Kit::accounts"))?;
+    verifiers.find(provider)?.subjects.read(typed)
 }
 
 /// Finds whose proof this is. It may wait for the provider, so call it outside transactions.
@@ -52,31 +82,43 @@ pub(crate) async fn verify(
     ctx: &Ctx<impl Grain>,
     provider: &str,
     proof: &str,
+    attempt: Option<&str>,
 ) -> CallResult<Identity, KitError> {
     let (verifiers, https) = (ctx.resource::<Verifiers>()?, ctx.resource::<Https>()?);
-    let (subject, proof) = match verifiers.0.get(provider) {
-        Some(Verifier::OpenId(issuer)) => verify_token(&https, issuer, proof).await?,
-        Some(Verifier::Steam { steam, logged_period }) => {
+    let (declared, verifier) = verifiers.entry(provider)?;
+    attempt.map(check_attempt).transpose()?;
+    Code::Invalid.unless(
+        attempt.is_some() || !declared.needs_nonce,
+        "this provider needs an attempt, whose SHA-256 is the token's nonce",
+    )?;
+    let (subject, proof) = match verifier {
+        Verifier::OpenId(issuer) => {
+            verify_token(&https, issuer, proof, attempt.filter(|_| declared.needs_nonce).map(sha256)).await?
+        }
+        Verifier::Steam { steam, logged_period } => {
             verify_ticket(&https, steam, logged_period, proof, now_ms(ctx)).await?
         }
-        None => {
-            let names = Vec::from_iter(verifiers.0.keys());
-            return Err(Code::NotFound.error(format!("no such provider; this game has {names:?}")).into());
-        }
     };
-    Ok(Identity { provider: provider.to_owned(), subject, proof })
+    let (provider, may_repeat) = (provider.to_owned(), declared.may_repeat);
+    Ok(Identity { provider, subject, proof: proof.shown_by(attempt), may_repeat })
 }
 
 async fn verify_token(
     https: &Https,
     issuer: &Issuer,
     token: &str,
+    nonce: Option<String>,
 ) -> CallResult<(String, Fingerprint), KitError> {
     check_size("the bytes of a token", token.len(), 1..=TOKEN_BYTES)?;
     // The fingerprint omits the signature: anybody can turn an ECDSA signature into a second valid one.
     let signed = token.rsplit_once('.').map_or(token, |(signed, _)| signed);
     match issuer.verify(https, token).await {
         Ok(verified) => {
+            let signed_nonce = verified.claims["nonce"].as_str().unwrap_or_default();
+            Code::Forbidden.unless(
+                nonce.is_none_or(|nonce| nonce.eq_ignore_ascii_case(signed_nonce)),
+                "the token is refused: its nonce must be the SHA-256 of the attempt, in hex",
+            )?;
             Ok((verified.subject, Fingerprint::new(signed, verified.issued_ms, verified.expires_ms)))
         }
         Err(error @ TokenError::Refused(_)) => Err(Code::Forbidden.error(error.to_string()).into()),
@@ -98,6 +140,9 @@ async fn verify_ticket(
     match steam.player(https, &ticket).await {
         // Steam does not say when a ticket was issued or expires. Clients may send its buffer with the padding.
         Ok(player) => Ok((player, Fingerprint::new(ticket.trim_end_matches('0'), now_ms, u64::MAX))),
+        Err(TicketError::OtherApp) => {
+            Err(Code::Forbidden.error("the ticket is refused: it is for another app").into())
+        }
         Err(TicketError::Refused(why)) => {
             Err(Code::Forbidden.error(format!("the ticket is refused: {why}")).into())
         }
@@ -112,7 +157,7 @@ async fn verify_ticket(
 }
 
 /// The cause goes only to the log.
-fn outage() -> CallError<KitError> {
+pub(super) fn outage() -> CallError<KitError> {
     PlatformError::from(ErrorKind::Unavailable { what: "the provider cannot check the proof now".into() })
         .into()
 }
