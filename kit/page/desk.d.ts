@@ -12,6 +12,8 @@ declare namespace Desk {
     player: [{ user: string }, Player];
     ledger: [Paging, { entries: Entry[]; names: Record<string, string> }];
     purchases: [Paging, Purchase[]];
+    refused: [{ text: string | null; before: number | null }, { refused: Refused[]; counts: Amounts } | null];
+    reports: [{ after: number | null }, Report[] | null];
     history: [Paging, AuditRecord[]];
     submit: [{ id: string; user: string; reason: string; order: Order }, AuditRecord];
   }
@@ -22,6 +24,10 @@ declare namespace Desk {
     | { refund: { shop: string; receipt: string } }
     | { rename: string }
     | { ban: { seconds: number; message: string } }
+    | { assign: { shop: string; receipt: string } }
+    | { allow_sandbox: { seconds: number; count: number } }
+    | { remove_message: number }
+    | { close_report: number }
     | "unban";
 
   interface Found {
@@ -85,6 +91,31 @@ declare namespace Desk {
     refunded: Amounts;
     at_ms: number;
     is_sandbox: boolean;
+  }
+
+  interface Refused {
+    id: number;
+    at_ms: number;
+    count: number;
+    user: string | null;
+    shop: string;
+    receipt: string;
+    product: string;
+    cause: string;
+    message: string;
+    is_assignable: boolean;
+  }
+
+  interface Report {
+    id: number;
+    at_ms: number;
+    by: string | null;
+    user: string;
+    name: string | null;
+    reason: string;
+    message_id: number | null;
+    messages: { id: number; text: string }[];
+    is_removed: boolean;
   }
 
   interface AuditRecord {

@@ -7,7 +7,7 @@ import { ask, changes, words } from "./parts.js";
 /** @typedef {{id: string, values: Record<string, string>}} Attempt */
 
 const DAY_S = 86_400;
-const BAN_TIMES = {
+const TIMES = {
   "1 hour": 3600,
   "1 day": DAY_S,
   "7 days": 7 * DAY_S,
@@ -51,6 +51,37 @@ export function refund(subject, { number, shop, receipt, product }) {
   open(subject, "Take back", product, content, () => ({ refund: { shop, receipt } }), number);
 }
 
+/** @param {Subject} subject @param {Desk.Refused} refused */
+export function assign(subject, { id, shop, receipt, product }) {
+  const content = h("p", {}, "If another account has this purchase, it loses what it has left of it, and only that moves.");
+  open(subject, "Credit", `${product} to ${subject.name}`, content, () => ({ assign: { shop, receipt } }), id);
+}
+
+/** @param {Subject} subject with an empty user for everybody */
+export function allowSandbox(subject) {
+  const times = Object.entries(TIMES).filter(([, seconds]) => seconds <= 30 * DAY_S);
+  const content = [
+    h("p", {}, "Sandbox purchases cost nothing. This replaces the earlier permit, so 0 purchases end it."),
+    field("Length", select("seconds", times.map(([text, seconds]) => [`${seconds}`, text]), `${7 * DAY_S}`)),
+    input("Purchases in all", "count", { type: "number", min: 0, max: 200, value: 20 }),
+  ];
+  open(subject, "Allow sandbox", `for ${subject.name}`, content, ({ seconds, count }) => ({
+    allow_sandbox: { seconds: +seconds, count: +count },
+  }));
+}
+
+/** @param {Subject} subject @param {number} report */
+export function removeMessage(subject, report) {
+  const content = h("p", {}, "It leaves the history of all readers. The report keeps its copy.");
+  open(subject, "Remove", `the message of ${subject.name}`, content, () => ({ remove_message: report }), report);
+}
+
+/** @param {Subject} subject @param {number} report */
+export function closeReport(subject, report) {
+  const content = h("p", {}, "The report and its copies of messages are deleted.");
+  open(subject, "Close report", `about ${subject.name}`, content, () => ({ close_report: report }), report);
+}
+
 /** @param {Subject} subject */
 export function rename(subject) {
   const content = [h("p", {}, "Other players see the new name. The login name stays."), input("New name", "name")];
@@ -59,7 +90,7 @@ export function rename(subject) {
 
 /** @param {Subject} subject */
 export function ban(subject) {
-  const times = Object.entries(BAN_TIMES).map(([text, seconds]) => [`${seconds}`, text]);
+  const times = Object.entries(TIMES).map(([text, seconds]) => [`${seconds}`, text]);
   const content = [
     field("Length", select("seconds", times, `${DAY_S}`)),
     input("Message to the player", "message", { required: false, maxlength: 256 }),

@@ -1,8 +1,8 @@
 // A player's lists that have pages: the ledger, the purchases, and what the staff has changed.
 
-import { badge, button, count, h, paged, time } from "../../page.js";
+import { badge, button, count, h, time } from "../../page.js";
 import { refund, reverse } from "./forms.js";
-import { amountsText, ask, changes, detail, playerLink, words } from "./parts.js";
+import { amountsText, ask, changes, detail, list, playerLink, words } from "./parts.js";
 
 /** The rows of a full page of a ledger or of purchases, and of the audit log. */
 const [PAGE_ROWS, PAGE_RECORDS] = [20, 50];
@@ -22,7 +22,7 @@ export function ledger(subject) {
     });
     return { rows, next: after(rows[PAGE_ROWS - 1]?.id) };
   };
-  return paged(load, {
+  return list(load, {
     key: ({ id }) => id,
     empty: "This wallet has no entries.",
     columns: [
@@ -56,7 +56,7 @@ export function purchases(subject) {
     const rows = await ask("purchases", paging(subject.user, token));
     return { rows, next: after(rows[PAGE_ROWS - 1]?.number) };
   };
-  return paged(load, {
+  return list(load, {
     key: ({ number }) => number,
     empty: "No purchases.",
     columns: [
@@ -86,7 +86,7 @@ export function history(user) {
     const records = await ask("history", paging(user, token));
     return { rows: records.filter(({ act }) => act.kind !== "inspect"), next: after(records[PAGE_RECORDS - 1]?.id) };
   };
-  return paged(load, {
+  return list(load, {
     key: ({ id }) => id,
     empty: "Nobody has changed anything.",
     columns: [

@@ -1,8 +1,9 @@
 // The support desk: the search, and the player that the address names. It is served at /console/pages/desk/.
 
-import { address, badge, card, field, form, h, heading, paged, time } from "../../page.js";
-import { DESK, ask, nameOf, playerLink } from "./parts.js";
+import { address, badge, card, field, form, h, heading, time } from "../../page.js";
+import { DESK, ask, list, nameOf, playerLink } from "./parts.js";
 import { player } from "./player.js";
+import { queues } from "./queues.js";
 
 /** @type {View} */
 export default function desk({ user, text }) {
@@ -16,7 +17,7 @@ export default function desk({ user, text }) {
   return [
     heading("Support desk", "Find a player. Your searches and changes are recorded under your name."),
     h("div", { class: "desk-search", role: "search" }, search),
-    text && card("Players", results(text)),
+    text ? card("Players", results(text)) : queues(),
   ];
 }
 
@@ -26,7 +27,7 @@ function results(text) {
     const { found, next } = await ask("search", { text, after: JSON.parse(token || "null") });
     return { rows: found, next: next ? JSON.stringify(next) : "" };
   };
-  return paged(load, {
+  return list(load, {
     key: ({ user }) => user,
     empty: "Nobody was found. Type the beginning of a name, or a whole id or receipt.",
     columns: [

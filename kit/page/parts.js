@@ -1,6 +1,6 @@
 // What the desk's views share: its calls, and how names and amounts are shown. Amounts are never rounded.
 
-import { badge, call, count, h, link } from "../../page.js";
+import { badge, call, count, h, link, paged } from "../../page.js";
 
 export const DESK = "pages/desk";
 
@@ -15,6 +15,13 @@ export const playerLink = (user, text = user) => link(text, DESK, { user });
 
 /** `pay_out` becomes `Pay out`. @param {string} name */
 export const words = (name) => name.replaceAll("_", " ").replace(/^./, (first) => first.toUpperCase());
+
+/** A paged list whose rows wrap on a phone, so that amounts and buttons stay in sight. @type {typeof paged} */
+export function list(load, listing) {
+  const element = paged(load, listing);
+  element.classList.add("desk-list");
+  return element;
+}
 
 /** A second line in a cell. @param {Content} content */
 export const detail = (content) => content && h("small", { class: "desk-detail" }, content);

@@ -5,6 +5,7 @@ import { note, problem, refreshAll, replace, table, time } from "../../page.js";
 import { ban, grant, rename, unban } from "./forms.js";
 import { history, ledger, purchases } from "./lists.js";
 import { DESK, amountsText, ask, detail, nameOf, playerLink, words } from "./parts.js";
+import { refusedCard } from "./queues.js";
 
 /** @param {string} user */
 export function player(user) {
@@ -62,6 +63,10 @@ export function player(user) {
     ]);
     if (lists.hasChildNodes()) return;
     replace(lists, [card("Ledger", ledger(subject)), card("Purchases", purchases(subject))]);
+    ask("refused", { text: user, before: null }).then(
+      (hasShop) => hasShop && lists.append(refusedCard(subject)),
+      (error) => replace(trouble, problem(error)),
+    );
     replace(log, card("Changes by staff", history(user)));
   }
 

@@ -16,13 +16,13 @@ use crate::{
     guest::stored_text,
 };
 
-async fn chat(cluster: &Cluster, user: &str) -> ChatRef {
+pub async fn chat(cluster: &Cluster, user: &str) -> ChatRef {
     enrolled(cluster, user).await;
     cluster.get::<ChatService>(user)
 }
 
 /// Ada leads the Owls.
-async fn found_owls(cluster: &Cluster, members: &[&str]) {
+pub async fn found_owls(cluster: &Cluster, members: &[&str]) {
     let leader = cluster.get::<MemberService>("ada");
     leader.found("Owls".into()).await.unwrap();
     for &user in members {
@@ -31,7 +31,7 @@ async fn found_owls(cluster: &Cluster, members: &[&str]) {
     }
 }
 
-fn texts(messages: Vec<ChatMessage>) -> Vec<String> {
+pub fn texts(messages: Vec<ChatMessage>) -> Vec<String> {
     messages.into_iter().map(|message| message.text).collect()
 }
 

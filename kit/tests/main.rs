@@ -25,6 +25,7 @@ mod purchases;
 mod rank;
 mod ranking;
 mod reach;
+mod reports;
 mod rewards;
 mod rollback;
 mod seasons;

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millet::all::*;
 
-use super::message::{ChatMessage, Recipient};
+use super::{
+    message::{ChatMessage, Recipient},
+    participant::ChatService,
+};
 use crate::{
     KitError,
     keys::{end_if_empty, sharded},
@@ -39,8 +42,10 @@ impl ChatLog {
         thread: String,
         message: ChatMessage,
     ) -> CallResult<u64, KitError> {
-        if self.threads.len() >= KEPT_MESSAGES {
-            self.remove_oldest(ctx).await?;
+        if self.threads.len() >= KEPT_MESSAGES
+            && let Some((oldest, _)) = self.threads.range(.., 1).await?.pop()
+        {
+            self.remove(ctx, oldest).await?;
         }
         let id = message.id.max(*self.last_id + 1);
         *self.last_id = id;
@@ -95,6 +100,14 @@ impl ChatLog {
         self.threads.remove_all(ids).await
     }
 
+    /// Removes one of this author's messages for all readers. The support desk sends this.
+    async fn remove_message(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), PlatformError> {
+        if let Some(ChatMessage { from, to: Recipient::User(user), .. }) = self.remove(ctx, id).await? {
+            ctx.send::<ChatService>(user).forget_message(from, id)?;
+        }
+        Ok(())
+    }
+
     /// Erases the log of an org that has ended. No later org has its key.
     async fn discard(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         if *self.last_id == 0 { Ok(()) } else { ctx.erase().await }
@@ -108,15 +121,13 @@ impl ChatLog {
     }
 
     /// An org's copy goes with the author's message, because an erasure could not find it afterwards.
-    async fn remove_oldest(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        let Some((id, thread)) = self.threads.range(.., 1).await?.pop() else { return Ok(()) };
-        self.threads.remove(&id).await?;
+    async fn remove(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<Option<ChatMessage>, PlatformError> {
+        let Some(thread) = self.threads.remove(&id).await? else { return Ok(None) };
         let removed = self.messages.remove(&(thread.clone(), id)).await?;
-        if thread != ctx.text_key() && removed.is_some_and(|message| matches!(message.to, Recipient::Org(_)))
-        {
+        if thread != ctx.text_key() && removed.as_ref().is_some_and(|it| matches!(it.to, Recipient::Org(_))) {
             ctx.send::<ChatLog>(thread).remove_copies(vec![id])?;
         }
-        Ok(())
+        Ok(removed)
     }
 }
 

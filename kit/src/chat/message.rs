@@ -35,10 +35,22 @@ pub enum Recipient {
     Org(String),
 }
 
-pub(super) fn check_text(text: &str) -> Result<(), KitError> {
+impl ChatMessage {
+    /// For a copy that outlasts the erasure of the user it was written to.
+    pub(super) fn forget_receiver(&mut self) {
+        if let Recipient::User(user) = &mut self.to {
+            user.clear();
+        }
+    }
+}
+
+/// The text as it is stored: a line break of Windows or of an HTML form becomes a line feed.
+pub(super) fn plain_text(text: &str) -> Result<String, KitError> {
+    let text = text.replace("\r\n", "\n");
     check_size("the characters of a message", text.chars().count(), 1..=TEXT_CHARS)?;
     Code::Invalid.unless(!text.trim().is_empty(), "a message needs more than spaces")?;
     // The two bidirectional overrides would also reverse the text that follows the message.
     let is_control = |c: char| (c.is_control() && c != '\n') || ['\u{202d}', '\u{202e}'].contains(&c);
-    Code::Invalid.unless(!text.contains(is_control), "a message has no control characters but line feeds")
+    Code::Invalid.unless(!text.contains(is_control), "a message has no control characters but line feeds")?;
+    Ok(text)
 }

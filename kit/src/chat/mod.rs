@@ -8,11 +8,14 @@ mod log;
 mod message;
 mod participant;
 mod reading;
+mod reports;
 
 pub use conversations::{Conversation, OrgStatus};
 pub use message::{ChatMessage, Recipient};
 use millet::all::*;
 pub use participant::{Chat, ChatExport, ChatRef, ChatService};
+pub use reports::PlayerReport;
+pub(crate) use reports::{HasDesk, open_reports};
 
 use self::log::{ChatLog, ChatLogService, org_log, user_log};
 use crate::{KitError, erasure::erase_grain, org::OnEnd};
@@ -20,13 +23,14 @@ use crate::{KitError, erasure::erase_grain, org::OnEnd};
 pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
     let on_end =
         OnEnd(|ctx, founding| ctx.send::<ChatLogService>(org_log(ctx.text_key(), founding)).discard());
-    let node = node.resource(on_end).grain::<ChatLog>();
+    let node = node.resource(on_end).grain::<ChatLog>().grain::<reports::Reports>();
     node.grain::<Chat>().error_codes::<ChatService, KitError>()
 }
 
 /// Erases what the user has written. It follows `friends::erase`, which stops new messages. It is safe to repeat.
 pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), KitError> {
     ctx.get::<ChatService>(user).close().await?;
+    open_reports(ctx).forget_reporter(user.to_string()).await.map_err(PlatformError::from)?;
     erase_grain::<ChatLogService>(ctx, &Key::text(&user_log(&user.to_string()))?).await?;
     Ok(erase_grain::<ChatService>(ctx, user).await?)
 }

@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 use super::{
     conversations::{Conversation, OrgStatus, Progress, ReadMarker, record},
     log::{ChatLogService, user_log},
-    message::{ChatMessage, Recipient, check_text},
-    reading::{direct_page, has_blocked, org_page, org_unread, other_user, own_org},
+    message::{ChatMessage, Recipient, plain_text},
+    reading::{direct_page, evidence, has_blocked, org_page, org_unread, other_user, own_org},
+    reports::{HasDesk, PlayerReport, open_reports},
 };
 use crate::{
-    Code, KitError,
+    Code, KitError, accounts,
     clock::now_ms,
+    error::check_size,
     friends::{FriendsService, listed_online},
     keys::{end_if_empty, sharded},
     quota::Quota,
@@ -23,6 +25,8 @@ use crate::{
 /// Messages of one client's user within [`MESSAGES_WINDOW_MS`].
 const MAX_MESSAGES: u32 = 10;
 const MESSAGES_WINDOW_MS: u64 = 10_000;
+/// The reason of a report.
+const REASON_CHARS: usize = 500;
 /// Muted users are loaded with the grain.
 const MAX_MUTED: usize = 200;
 /// A retry within this time stores no second message. A user at the highest rate stays within the bound on answers.
@@ -187,6 +191,26 @@ impl Chat {
         self.own.is_org_muted = is_muted;
     }
 
+    /// Reports a user to support, or that user's message with this `id`. The report keeps copies of the messages.
+    #[client]
+    #[idempotent]
+    async fn report(
+        &mut self,
+        ctx: &Ctx<Self>,
+        user: String,
+        id: Option<u64>,
+        reason: String,
+    ) -> CallResult<(), KitError> {
+        Code::NotFound
+            .unless(ctx.resource::<HasDesk>().is_ok(), "nobody reads reports; install Kit::desk")?;
+        other_user(ctx, &user)?;
+        check_size("the characters of a reason", reason.chars().count(), 0..=REASON_CHARS)?;
+        let messages = evidence(ctx, &user, id).await?;
+        let name = accounts::display_names(ctx, vec![user.clone()]).await?.remove(&user);
+        let report = PlayerReport { user, name, reason, message_id: id, messages, ..PlayerReport::default() };
+        open_reports(ctx).file(ctx.text_key().to_owned(), report).await
+    }
+
     /// For moderation: refuses the user's messages for so many seconds. It replaces an earlier time, so 0 lifts it.
     async fn silence(&mut self, ctx: &Ctx<Self>, seconds: u32) {
         self.own.silenced_until_ms = if seconds == 0 { 0 } else { now_ms(ctx) + 1000 * u64::from(seconds) };
@@ -253,6 +277,13 @@ impl Chat {
         Ok(())
     }
 
+    /// Takes a message that support has removed off the unread ones. Its log sends this.
+    async fn forget_message(&mut self, user: String, id: u64) {
+        if let Some(row) = self.conversations.get_mut(&user) {
+            row.unread_ids.retain(|unread| *unread != id);
+        }
+    }
+
     /// Removes the conversation with an erased user, whose grain sends this.
     async fn forget(&mut self, user: String) {
         self.conversations.remove(&user);
@@ -268,7 +299,7 @@ impl Chat {
 
     /// Ids follow the time, so they do not show how much a user writes to others.
     fn compose(&mut self, ctx: &Ctx<Self>, to: Recipient, text: String) -> Result<ChatMessage, KitError> {
-        check_text(&text)?;
+        let text = plain_text(&text)?;
         let (from, sent_ms) = (ctx.text_key().to_owned(), now_ms(ctx));
         if sent_ms < self.own.silenced_until_ms {
             let seconds = (self.own.silenced_until_ms - sent_ms).div_ceil(1000);

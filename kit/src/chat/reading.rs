@@ -18,6 +18,8 @@ use crate::{
 
 /// Messages in one answer.
 const PAGE_MESSAGES: usize = 50;
+/// Messages that a report keeps.
+const EVIDENCE_MESSAGES: usize = 5;
 
 pub(super) fn other_user(ctx: &Ctx<impl Grain>, user: &str) -> Result<Key, KitError> {
     Code::Invalid.unless(user != ctx.text_key(), "this is your own id; choose another user")?;
@@ -67,6 +69,29 @@ pub(super) async fn org_page(ctx: &Ctx<impl Grain>, mut end: u64) -> CallResult<
             return Ok(page);
         }
     }
+}
+
+/// What `author` has written to this user, newest first. With an `id`: that message, direct or in the user's org, and those
+/// before it.
+pub(super) async fn evidence(
+    ctx: &Ctx<impl Grain>,
+    author: &str,
+    id: Option<u64>,
+) -> CallResult<Vec<ChatMessage>, KitError> {
+    let (log, end) =
+        (ctx.get::<ChatLogService>(user_log(author)), id.map_or(u64::MAX, |id| id.saturating_add(1)));
+    let has_it = |page: &[ChatMessage]| id.is_none() || page.first().map(|message| message.id) == id;
+    let mut page = log.page(user_log(ctx.text_key()), 0, end, EVIDENCE_MESSAGES).await?;
+    if !has_it(&page) {
+        page = match own_org(ctx).await {
+            Ok((org, _)) => log.page(org, 0, end, EVIDENCE_MESSAGES).await?,
+            Err(CallError::App(_)) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+    }
+    Code::NotFound
+        .unless(has_it(&page), "you can read no such message of this user; report the user without an id")?;
+    Ok(page)
 }
 
 /// The key of the user's org, and its unread count.

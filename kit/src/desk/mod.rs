@@ -13,10 +13,11 @@ pub use search::{Found, SearchPage};
 
 use crate::{
     Code, KitError, Named,
+    chat::{self, PlayerReport},
     error::check_size,
     gm::{Act, By, GM, GmService, Record, UserData},
     keys::user_key,
-    purchases::{Purchase, PurchasesService},
+    purchases::{self, Purchase, PurchasesService, RefusedPage},
 };
 
 /// The key of the pool.
@@ -81,6 +82,32 @@ impl Desk {
         ctx.get::<PurchasesService>(user).list(before).await
     }
 
+    /// Up to 20 refusals of genuine purchases, newest first: all, or those with this user or receipt. For more, pass the
+    /// last id as `before`. `None` in a game without a shop.
+    async fn refused(
+        &self,
+        ctx: &Ctx<Self>,
+        text: Option<String>,
+        before: Option<u64>,
+    ) -> CallResult<Option<RefusedPage>, KitError> {
+        if !ctx.resource::<UserData>()?.has_purchases {
+            return Ok(None);
+        }
+        Ok(Some(purchases::refused(ctx, text, before).await?))
+    }
+
+    /// Up to 20 open reports by players, oldest first. For more, pass the last id as `after`. `None` in a game without chat.
+    async fn reports(
+        &self,
+        ctx: &Ctx<Self>,
+        after: Option<u64>,
+    ) -> CallResult<Option<Vec<PlayerReport>>, KitError> {
+        if !ctx.resource::<UserData>()?.has_chat {
+            return Ok(None);
+        }
+        Ok(Some(chat::open_reports(ctx).page(after.unwrap_or(0)).await.map_err(PlatformError::from)?))
+    }
+
     /// Up to 50 records of the audit log about a user, newest first. For more, pass the last id as `before`.
     async fn history(
         &self,
@@ -106,8 +133,11 @@ impl Desk {
         Code::Invalid.unless(!reason.trim().is_empty(), "give a reason")?;
         let (by, token) = actor(ctx, reason.trim());
         by.check()?;
-        let act = order.into_act()?;
-        search::require_user(ctx, &user).await?;
+        let needs_player = order.needs_player(&user);
+        let act = order.into_act(&*ctx.resource::<UserData>()?)?;
+        if needs_player {
+            search::require_user(ctx, &user).await?;
+        }
         let gm = ctx.get::<GmService>(GM);
         let mut record = gm.act_for_desk(id, by, token, user, act).await.map_err(explain_reuse)?;
         if !record.is_done {
@@ -126,13 +156,16 @@ pub(crate) fn install(node: NodeBuilder) -> NodeBuilder {
         .file("lists.js", include_str!("../../page/lists.js"))
         .file("parts.js", include_str!("../../page/parts.js"))
         .file("player.js", include_str!("../../page/player.js"))
+        .file("queues.js", include_str!("../../page/queues.js"))
         .method::<desk::Search>()
         .method::<desk::Player>()
         .method::<desk::Ledger>()
         .method::<desk::Purchases>()
+        .method::<desk::Refused>()
+        .method::<desk::Reports>()
         .method::<desk::History>()
         .method::<desk::Submit>();
-    node.grain::<Desk>().error_codes::<DeskService, KitError>().console_page(page)
+    node.resource(chat::HasDesk).grain::<Desk>().error_codes::<DeskService, KitError>().console_page(page)
 }
 
 /// `#[once]` refuses a reused id with an error of the platform, which would reach the desk's caller as `Unknown`.

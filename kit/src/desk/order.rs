@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Code, Goods, KitError,
-    gm::{Act, check_ban},
+    gm::{Act, UserData, check_ban},
     goods::HELD_KINDS,
     names::new_name,
+    purchases::check_permit,
 };
 
 /// What a form of the desk asks for.
@@ -36,11 +37,41 @@ pub enum Order {
     },
     /// Lifts the ban.
     Unban,
+    /// Gives the user a purchase: one that another account has, or one that was refused to this user.
+    Assign {
+        /// The purchase's shop.
+        shop: String,
+        /// Its receipt.
+        receipt: String,
+    },
+    /// Credits the user's sandbox purchases, or with an empty user everybody's. It replaces the earlier permit.
+    AllowSandbox {
+        /// For how long: up to 30 days.
+        seconds: u64,
+        /// How many purchases in all: up to 200.
+        count: u32,
+    },
+    /// Removes the message of the report with this id from the chat.
+    RemoveMessage(u64),
+    /// Deletes the report with this id, and its evidence.
+    CloseReport(u64),
 }
 
 impl Order {
+    /// Whether `user` must be a player's id. A reported user may be erased by now.
+    pub(super) fn needs_player(&self, user: &str) -> bool {
+        match self {
+            Self::AllowSandbox { .. } => !user.is_empty(),
+            Self::RemoveMessage(_) | Self::CloseReport(_) => user.is_empty(),
+            _ => true,
+        }
+    }
+
     /// Refuses a malformed order before `kit.Gm` would store that refusal as its answer.
-    pub(super) fn into_act(self) -> Result<Act, KitError> {
+    pub(super) fn into_act(self, data: &UserData) -> Result<Act, KitError> {
+        let need_shop =
+            || Code::NotFound.unless(data.has_purchases, "there are no purchases; install Kit::shop");
+        let need_chat = || Code::NotFound.unless(data.has_chat, "there are no reports; install Kit::chat");
         Ok(match self {
             Self::Grant(goods) => {
                 goods.check(HELD_KINDS)?;
@@ -55,6 +86,14 @@ impl Order {
                 Act::Ban { seconds, message }
             }
             Self::Unban => Act::Unban,
+            Self::Assign { shop, receipt } => need_shop().map(|()| Act::Assign { shop, receipt })?,
+            Self::AllowSandbox { seconds, count } => {
+                need_shop()?;
+                check_permit(seconds, count)?;
+                Act::AllowSandbox { seconds, count }
+            }
+            Self::RemoveMessage(report) => need_chat().map(|()| Act::RemoveMessage { report })?,
+            Self::CloseReport(report) => need_chat().map(|()| Act::CloseReport { report })?,
         })
     }
 }

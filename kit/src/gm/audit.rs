@@ -33,6 +33,10 @@ pub enum Act {
     Reverse { entry: u64 },
     Refund { shop: String, receipt: String },
     Rename { name: String },
+    Assign { shop: String, receipt: String },
+    AllowSandbox { seconds: u64, count: u32 },
+    RemoveMessage { report: u64 },
+    CloseReport { report: u64 },
 }
 
 /// One line of the audit log.

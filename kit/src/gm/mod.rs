@@ -18,6 +18,7 @@ pub(crate) use user_data::UserData;
 use crate::{
     Code, Goods, KitError, Named,
     accounts::AccountService,
+    chat,
     clock::now_ms,
     error::check_size,
     keys::user_key,
@@ -223,7 +224,7 @@ impl Gm {
         act: Act,
     ) -> CallResult<Record, KitError> {
         Code::Invalid.unless(!id.is_empty(), "an order needs an id")?;
-        self.perform_as(ctx, by, token, Some(user), act).await
+        self.perform_as(ctx, by, token, Some(user).filter(|user| !user.is_empty()), act).await
     }
 
     /// For `kit.Desk`: records a search, or a look at a user.
@@ -281,6 +282,18 @@ impl Gm {
             }
             (Act::Refund { shop, receipt }, Some(user)) => refund(ctx, &user, shop, &receipt).await?,
             (Act::Rename { name }, Some(user)) => rename(ctx, user, name).await?,
+            (Act::Assign { shop, receipt }, Some(user)) => {
+                purchases::assign(ctx, user.to_string(), shop, receipt).await?;
+            }
+            (Act::AllowSandbox { seconds, count }, _) => {
+                purchases::allow_sandbox(ctx, user.clone(), seconds, count).await?;
+            }
+            (Act::RemoveMessage { report }, Some(user)) => {
+                chat::open_reports(ctx).remove_message(report, user.to_string()).await?;
+            }
+            (Act::CloseReport { report }, Some(user)) => {
+                chat::open_reports(ctx).close(report, user.to_string()).await?
+            }
             (Act::Recall { number }, _) => ctx.get::<BulletinService>(BULLETIN).recall(number).await?,
             _ if act.is_deferred() => ctx.send::<Gm>(GM).carry_out(id, None)?,
             _ => {}

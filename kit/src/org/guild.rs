@@ -177,6 +177,7 @@ impl Org {
     #[transaction]
     async fn set_description(&mut self, text: String) -> Result<(), KitError> {
         self.roster().leader()?;
+        let text = text.replace("\r\n", "\n");
         check_size("the characters of a description", text.chars().count(), 0..=DESCRIPTION_CHARS)?;
         let is_plain = text.chars().all(|c| c == '\n' || !c.is_control());
         Code::Invalid.unless(is_plain, "a description has no control characters but line feeds")?;

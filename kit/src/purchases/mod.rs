@@ -5,25 +5,36 @@
 
 mod apple;
 mod buyer;
+mod change;
+mod crediting;
 mod google;
 mod history;
+mod pending;
+mod permits;
+mod play_tokens;
 mod purchase;
 mod receipts;
 mod redeemed;
 mod refunds;
+mod refusals;
 mod seller;
 mod shop;
 mod voided;
 
 pub use apple::AppStore;
 pub use buyer::{Purchases, PurchasesRef, PurchasesService};
+pub use change::{Cause, Change};
 pub use google::GooglePlay;
 use history::PurchaseHistory;
 use millet::all::*;
+pub(crate) use permits::{allow_sandbox, check_permit};
 pub use purchase::{Credited, Purchase};
-use receipts::{Receipt, receipt_of};
-pub(crate) use seller::refund;
+pub use receipts::Receipt;
+use receipts::receipt_of;
+pub(crate) use refusals::refused;
+pub use refusals::{Refused, RefusedPage};
 pub use seller::{CASHIER, Cashier, CashierRef, CashierService};
+pub(crate) use seller::{assign, refund};
 pub use shop::{Product, Shop};
 
 use crate::{KitError, erasure::erase_grain, wallet::OnRedeem};
@@ -45,6 +56,9 @@ pub(crate) fn install(node: NodeBuilder, shop: Shop, has_accounts: bool, tokens:
         .grain::<Cashier>()
         .grain::<Receipt>()
         .grain::<PurchaseHistory>()
+        .grain::<play_tokens::PlayToken>()
+        .grain::<permits::SandboxPermits>()
+        .grain::<refusals::RefusedPurchases>()
         .grain::<redeemed::ReceiptImport>()
         .grain::<voided::VoidedPurchases>()
         .error_codes::<PurchasesService, KitError>()
@@ -60,6 +74,16 @@ pub(crate) async fn export(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<Vec<
 /// Removes the user from all receipts, which stay used. It reads the wallet, so it must precede the wallet's erasure.
 /// A retry goes on where this has stopped.
 pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), KitError> {
+    // A pending payment would make the wallet anew.
+    erase_grain::<PurchasesService>(ctx, user).await?;
+    ctx.get::<refusals::RefusedPurchases>(refusals::REFUSALS)
+        .forget(user.to_string())
+        .await
+        .map_err(PlatformError::from)?;
+    ctx.get::<permits::SandboxPermits>(permits::PERMITS)
+        .forget(user.to_string())
+        .await
+        .map_err(PlatformError::from)?;
     redeemed::import_wallet(ctx, user).await?;
     let mut before = None;
     loop {

@@ -3,7 +3,8 @@
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use crate::Goods;
+use super::refunds::Notice;
+use crate::{Code, Goods, KitError, error::check_size, wallet::RECEIPT_BYTES};
 
 pub(super) const APPLE: &str = "apple";
 pub(super) const GOOGLE: &str = "google";
@@ -62,15 +63,42 @@ pub(super) struct Sale {
     pub account_token: Option<String>,
     pub is_sandbox: bool,
     pub is_consumed: bool,
+    /// The shop's customer owns it for good, and can restore it.
+    pub is_permanent: bool,
+    pub confirmation: Option<Confirmation>,
+    /// The shop says that it is refunded.
+    pub refund: Option<Notice>,
+    /// Why it can never be credited.
+    pub objection: Option<Objection>,
+}
+
+/// Why a genuine purchase is refused.
+pub(super) struct Objection {
+    /// For [`Refused::cause`](super::Refused::cause).
+    pub cause: &'static str,
+    pub error: KitError,
+}
+
+impl Sale {
+    pub fn check(&self) -> Result<(), KitError> {
+        check_size("the bytes of a receipt", self.receipt.len(), 1..=RECEIPT_BYTES)?;
+        Code::Invalid.unless((1..=MAX_QUANTITY).contains(&self.quantity), "the quantity must be 1 to 1,000")
+    }
 }
 
 /// A sale with its goods and user, for a receipt's grain.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Order {
     pub purchase: Purchase,
-    /// Why it is refused unless it is credited already.
+    /// Why it is refused unless it is credited already. Only a node of 0.1.2 sets it.
     pub objection: Option<String>,
     pub confirmation: Option<Confirmation>,
+}
+
+impl Order {
+    pub(super) fn of(purchase: Purchase, confirmation: Option<Confirmation>) -> Self {
+        Self { purchase, objection: None, confirmation }
+    }
 }
 
 /// What Google Play must be told once the goods are credited.

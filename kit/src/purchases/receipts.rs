@@ -2,6 +2,9 @@
 //!
 //! Its key is the hash of the receipt's id without the shop, because neither `redeem` nor a person who searches names
 //! one. It is never erased.
+//!
+//! A purchase can move to another account. Only what the last owner still holds of it moves, and never more than moved the
+//! time before. So restoring makes no goods, and is no way to pass earned ones on. A refund takes all from the last owner.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,8 +12,9 @@ use millet::{all::*, reminders::Schedule};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    change::{Cause, Change},
     history::PurchaseHistory,
-    purchase::{Confirmation, Credited, GOOGLE, Order, Purchase, REDEEM, hashed},
+    purchase::{Confirmation, Credited, GOOGLE, Order, Purchase, REDEEM, Sale, hashed},
     refunds::{Notice, Refunds},
     shop::Shop,
 };
@@ -18,6 +22,7 @@ use crate::{
     Code, Goods, KitError,
     clock::now_ms,
     keys::sharded,
+    maps::map_of,
     wallet::{Amounts, Wallet},
 };
 
@@ -26,7 +31,10 @@ const IDLE: Duration = Duration::from_secs(5);
 /// Google Play refunds a purchase that is not confirmed within three days.
 const CONFIRM_WITHIN_MS: u64 = 4 * 24 * 60 * 60 * 1000;
 
-/// The grain `kit.Receipt/HASH`. Both maps are by shop.
+pub(super) const USED: &str = "another account has used this receipt";
+
+/// The grain `kit.Receipt/HASH`, in which [`Shop::on_change`] runs. It is not for games to call.
+// The maps are by shop.
 #[derive(Grain)]
 #[grain(options = sharded().idle_after(IDLE))]
 pub struct Receipt {
@@ -35,6 +43,9 @@ pub struct Receipt {
     /// Also those that have come before their purchase.
     #[state("refunds", never_restored)]
     refunds: Persistent<BTreeMap<String, Refunds>>,
+    /// The most that can still move, once a purchase has left an account.
+    #[state("movable", never_restored)]
+    movable: Persistent<BTreeMap<String, Goods>>,
     #[state("unconfirmed", secret, never_restored)]
     unconfirmed: Persistent<Option<Unconfirmed>>,
 }
@@ -49,9 +60,32 @@ pub(super) fn receipt_of(ctx: &Ctx<impl Grain>, id: &str) -> ReceiptRef {
     ctx.get::<Receipt>(hashed(id))
 }
 
+pub(super) async fn credited_in(
+    ctx: &Ctx<impl Grain>,
+    shop: &str,
+    id: &str,
+) -> CallResult<Option<Purchase>, KitError> {
+    Ok(receipt_of(ctx, id).list().await?.into_iter().find(|purchase| purchase.shop == shop))
+}
+
+/// Records a refund that Apple has signed. A sandbox's cost nothing, so those that cannot matter are not stored.
+pub(super) async fn record_refund(
+    ctx: &Ctx<impl Grain>,
+    sale: &Sale,
+    notice: Notice,
+) -> CallResult<(), KitError> {
+    let matters = !sale.is_sandbox
+        || ctx.resource::<Shop>()?.takes_any_sandbox()
+        || credited_in(ctx, &sale.shop, &sale.receipt).await?.is_some();
+    if matters {
+        receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await?;
+    }
+    Ok(())
+}
+
 /// The answer to a user who hands in a receipt that is credited already.
 pub(super) fn replayed(purchase: &Purchase, user: &str) -> Result<Credited, KitError> {
-    Code::Conflict.unless(purchase.user.as_deref() == Some(user), "another account has used this receipt")?;
+    Code::Conflict.unless(purchase.user.as_deref() == Some(user), USED)?;
     Ok(Credited { purchase: purchase.clone(), is_new: false })
 }
 
@@ -61,25 +95,40 @@ impl Receipt {
     #[idempotent]
     #[transaction]
     async fn claim(&mut self, ctx: &Ctx<Self>, order: Order) -> CallResult<Credited, KitError> {
-        let Order { mut purchase, objection, confirmation } = order;
-        let user = purchase.user.clone().unwrap_or_default();
-        if let Some(known) = self.purchases.get(&purchase.shop).or(self.purchases.get(REDEEM)) {
-            return Ok(replayed(known, &user)?);
-        }
-        if let Some(why) = objection {
-            return Err(Code::Conflict.error(why).into());
-        }
-        purchase.refunded = self.refunded(&purchase);
-        let kept = Amounts::of(&purchase.goods).minus(&Amounts::of(&purchase.refunded));
-        Code::Conflict.unless(!kept.is_empty(), "this purchase was refunded")?;
+        self.credit(ctx, order).await
+    }
 
-        settle(ctx, &user, &purchase, "purchase", kept).await?;
-        if let Some(confirmation) = confirmation {
-            *self.unconfirmed = Some(Unconfirmed { confirmation, until_ms: now_ms(ctx) + CONFIRM_WITHIN_MS });
-            let now = Schedule::after(Duration::ZERO).repeat_on_error();
-            ctx.reminder("confirm").set_in_commit::<receipt::Confirm>(ctx, receipt::ConfirmArgs {}, now)?;
+    /// Moves a credited purchase to `user`. Unless `may_move`, only one whose user is erased.
+    #[idempotent]
+    #[transaction]
+    async fn restore(
+        &mut self,
+        ctx: &Ctx<Self>,
+        shop: String,
+        user: String,
+        may_move: bool,
+    ) -> CallResult<Credited, KitError> {
+        let known = self.purchases.get(&shop).cloned().ok_or_else(unknown)?;
+        if may_move || known.user.is_none() {
+            self.move_to(ctx, known, &user).await
+        } else {
+            Ok(replayed(&known, &user)?)
         }
-        Ok(Credited { purchase: self.record(ctx, &user, purchase).await?, is_new: true })
+    }
+
+    /// For support: moves the purchase to `user`, or credits the order that was refused.
+    #[transaction(join)]
+    async fn assign(
+        &mut self,
+        ctx: &Ctx<Self>,
+        shop: String,
+        user: String,
+        refused: Option<Order>,
+    ) -> CallResult<Credited, KitError> {
+        match self.purchases.get(&shop).cloned() {
+            Some(known) => self.move_to(ctx, known, &user).await,
+            None => self.credit(ctx, refused.ok_or_else(unknown)?).await,
+        }
     }
 
     /// Records a notice, and lets the wallet follow. `None` if nobody has handed the receipt in.
@@ -101,8 +150,8 @@ impl Receipt {
         let new = Purchase { refunded: self.refunded(old), ..old.clone() };
         let change = Amounts::of(&old.refunded).minus(&Amounts::of(&new.refunded));
         if let Some(user) = new.user.as_deref().filter(|_| !change.is_empty()) {
-            let cause =
-                if change.0.values().any(|amount| *amount < 0) { "refund" } else { "refund_reversed" };
+            let is_loss = change.0.values().any(|amount| *amount < 0);
+            let cause = if is_loss { Cause::Refund } else { Cause::RefundReversed };
             settle(ctx, user, &new, cause, change).await?;
             ctx.get::<PurchaseHistory>(user).replace(new.clone()).await?;
         }
@@ -138,9 +187,20 @@ impl Receipt {
     #[idempotent]
     #[transaction]
     async fn forget_user(&mut self, ctx: &Ctx<Self>, shop: String) -> CallResult<(), KitError> {
-        let Some(purchase) = self.purchases.get_mut(&shop) else { return Ok(()) };
-        let Some(user) = purchase.user.take() else { return Ok(()) };
-        ctx.get::<PurchaseHistory>(user).remove(purchase.number).await
+        let Some(purchase) = self.purchases.get(&shop).cloned() else { return Ok(()) };
+        let Some(user) = &purchase.user else { return Ok(()) };
+        let is_listed =
+            ctx.resource::<Shop>()?.products.get(&purchase.product).is_some_and(|it| !it.is_consumable);
+        if is_listed || self.movable.contains_key(&shop) {
+            // Two purchases must not both count the same goods as left. The hook would write for an erased user.
+            let left = self.keep_movable(ctx, &purchase).await?;
+            if !left.is_empty() {
+                post(ctx, user, &purchase, Cause::MovedAway, Amounts::default().minus(&left)).await?;
+            }
+        }
+        ctx.get::<PurchaseHistory>(user).remove(purchase.number).await?;
+        self.purchases.insert(shop, Purchase { user: None, ..purchase });
+        Ok(())
     }
 
     /// The purchases with this id, one at most for each shop.
@@ -152,7 +212,9 @@ impl Receipt {
     async fn confirm(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let Some(Unconfirmed { confirmation, until_ms }) = (*self.unconfirmed).clone() else { return Ok(()) };
         if now_ms(ctx) < until_ms {
-            ctx.resource::<Shop>()?.google_play()?.confirm(ctx, &confirmation).await?;
+            if !ctx.resource::<Shop>()?.google_play()?.confirm(ctx, &confirmation).await? {
+                ctx.send::<Receipt>(ctx.key()).refund(GOOGLE.to_owned(), Notice::Whole)?;
+            }
         } else {
             let receipt = self.purchases.get(GOOGLE).map(|purchase| purchase.receipt.as_str());
             tracing::error!(receipt, "a purchase was not confirmed in time, so Google Play refunds it");
@@ -162,6 +224,66 @@ impl Receipt {
 }
 
 impl Receipt {
+    async fn credit(&mut self, ctx: &Ctx<Self>, order: Order) -> CallResult<Credited, KitError> {
+        let Order { mut purchase, objection, confirmation } = order;
+        let user = purchase.user.clone().unwrap_or_default();
+        if let Some(known) = self.purchases.get(&purchase.shop).or(self.purchases.get(REDEEM)) {
+            return Ok(replayed(known, &user)?);
+        }
+        if let Some(why) = objection {
+            return Err(Code::Conflict.error(why).into());
+        }
+        purchase.refunded = self.refunded(&purchase);
+        let kept = unrefunded(&purchase);
+        Code::Conflict.unless(!kept.is_empty(), "this purchase was refunded")?;
+
+        let purchase = self.record(ctx, &user, purchase).await?;
+        settle(ctx, &user, &purchase, Cause::Purchase, kept).await?;
+        if let Some(confirmation) = confirmation {
+            *self.unconfirmed = Some(Unconfirmed { confirmation, until_ms: now_ms(ctx) + CONFIRM_WITHIN_MS });
+            let now = Schedule::after(Duration::ZERO).repeat_on_error();
+            ctx.reminder("confirm").set_in_commit::<receipt::Confirm>(ctx, receipt::ConfirmArgs {}, now)?;
+        }
+        Ok(Credited { purchase, is_new: true })
+    }
+
+    async fn move_to(
+        &mut self,
+        ctx: &Ctx<Self>,
+        old: Purchase,
+        user: &str,
+    ) -> CallResult<Credited, KitError> {
+        if old.user.as_deref() == Some(user) {
+            return Ok(Credited { purchase: old, is_new: false });
+        }
+        Code::Conflict.unless(!unrefunded(&old).is_empty(), "this purchase was refunded")?;
+        let left = self.keep_movable(ctx, &old).await?;
+        Code::Conflict.unless(!left.is_empty(), "another account has spent this purchase's goods")?;
+        if let Some(owner) = &old.user {
+            settle(ctx, owner, &old, Cause::MovedAway, Amounts::default().minus(&left)).await?;
+            ctx.get::<PurchaseHistory>(owner).remove(old.number).await?;
+        }
+        let purchase = self.record(ctx, user, Purchase { user: Some(user.to_owned()), ..old }).await?;
+        settle(ctx, user, &purchase, Cause::Restore, left).await?;
+        Ok(Credited { purchase, is_new: true })
+    }
+
+    /// Lowers what can move to what the owner has left, and returns that.
+    async fn keep_movable(&mut self, ctx: &Ctx<Self>, purchase: &Purchase) -> CallResult<Amounts, KitError> {
+        let held = match &purchase.user {
+            Some(owner) => Some(ctx.get::<Wallet>(owner).balance().await?),
+            None => None,
+        };
+        let bounds = [held.as_ref(), self.movable.get(&purchase.shop)];
+        let left = Goods(map_of(purchase.goods.0.iter().map(|(kind, amount)| {
+            let kept = amount.saturating_sub(purchase.refunded.amount(kind));
+            (kind.clone(), bounds.iter().flatten().fold(kept, |left, bound| left.min(bound.amount(kind))))
+        })));
+        let amounts = Amounts::of(&left);
+        self.movable.insert(purchase.shop.clone(), left);
+        Ok(amounts)
+    }
+
     fn refunded(&self, purchase: &Purchase) -> Goods {
         self.refunds.get(&purchase.shop).map(|refunds| refunds.of(purchase)).unwrap_or_default()
     }
@@ -179,13 +301,36 @@ impl Receipt {
     }
 }
 
+fn unknown() -> KitError {
+    Code::NotFound.error("this receipt is neither credited nor among this user's refused purchases")
+}
+
+fn unrefunded(purchase: &Purchase) -> Amounts {
+    Amounts::of(&purchase.goods).minus(&Amounts::of(&purchase.refunded))
+}
+
+/// Changes a wallet, and tells the game.
 async fn settle(
     ctx: &Ctx<Receipt>,
     user: &str,
     purchase: &Purchase,
-    cause: &str,
-    change: Amounts,
+    cause: Cause,
+    amounts: Amounts,
+) -> CallResult<(), KitError> {
+    post(ctx, user, purchase, cause, amounts.clone()).await?;
+    if let Some(hook) = &ctx.resource::<Shop>()?.on_change {
+        hook(ctx, &Change { user: user.to_owned(), cause, amounts, purchase: purchase.clone() })?;
+    }
+    Ok(())
+}
+
+async fn post(
+    ctx: &Ctx<Receipt>,
+    user: &str,
+    purchase: &Purchase,
+    cause: Cause,
+    amounts: Amounts,
 ) -> CallResult<(), KitError> {
     let Purchase { shop, receipt, .. } = purchase;
-    ctx.get::<Wallet>(user).settle(shop.clone(), receipt.clone(), cause.to_owned(), change).await
+    ctx.get::<Wallet>(user).settle(shop.clone(), receipt.clone(), cause.name().to_owned(), amounts).await
 }

@@ -4,10 +4,12 @@
 use millet::all::*;
 
 use super::{
+    permits::allow_sandbox,
     purchase::{APPLE, Credited, GOOGLE, Purchase, REDEEM, Sale},
-    receipts::receipt_of,
+    receipts::{receipt_of, record_refund},
     redeemed::{IMPORT, ReceiptImport, require_import},
     refunds::Notice,
+    refusals::{REFUSALS, RefusedPurchases, refuse},
     shop::Shop,
 };
 use crate::{Code, KitError, accounts, error::check_size, keys::user_key, wallet::RECEIPT_BYTES};
@@ -43,8 +45,9 @@ impl Cashier {
         rules.require_own(&shop)?;
         user_key(&user)?;
         let grain = receipt_of(ctx, &receipt);
-        let order = rules
-            .order(Sale { shop, receipt, product: product.clone(), quantity, ..Sale::default() }, &user)?;
+        let sale = Sale { shop, receipt, product: product.clone(), quantity, ..Sale::default() };
+        sale.check()?;
+        let order = rules.order(&sale, &user)?;
         if ctx.resource::<HasAccounts>()?.0 {
             let exists = accounts::exists(ctx, &user).await?;
             Code::NotFound.unless(exists, "no account has this id; this call has not used the receipt")?;
@@ -79,11 +82,27 @@ impl Cashier {
         ctx: &Ctx<Self>,
         #[formerly(signedPayload)] signed_payload: String,
     ) -> CallResult<(), KitError> {
-        let shop = ctx.resource::<Shop>()?;
-        if let Some((id, notice)) = shop.app_store()?.notice(&signed_payload, shop.takes_any_sandbox())? {
-            receipt_of(ctx, &id).refund(APPLE.to_owned(), notice).await?;
+        let Some(mut sale) = ctx.resource::<Shop>()?.app_store()?.notice(&signed_payload)? else {
+            return Ok(());
+        };
+        match (sale.objection.take(), sale.refund) {
+            (Some(objection), _) => Err(refuse(ctx, None, &sale, objection, None).into()),
+            (None, Some(notice)) => record_refund(ctx, &sale, notice).await,
+            (None, None) => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Credits up to `count` sandbox purchases within so many seconds: of one user, or of all users together. It replaces
+    /// the earlier permit, so a `count` of 0 ends that. The bounds are 200 purchases, and 30 days.
+    #[idempotent]
+    async fn allow_sandbox(
+        &mut self,
+        ctx: &Ctx<Self>,
+        user: Option<String>,
+        seconds: u64,
+        count: u32,
+    ) -> CallResult<(), KitError> {
+        allow_sandbox(ctx, user, seconds, count).await
     }
 
     /// The purchases with this receipt, one at most for each shop.
@@ -113,10 +132,25 @@ pub(crate) async fn refund(
     receipt_of(ctx, receipt).refund(shop, Notice::Whole).await
 }
 
+/// Within a transaction: gives a user a purchase that another account has, or that was refused to this user.
+pub(crate) async fn assign(
+    ctx: &Ctx<impl Grain>,
+    user: String,
+    shop: String,
+    receipt: String,
+) -> CallResult<(), KitError> {
+    Code::Invalid.unless(shop != REDEEM, "a wallet's `redeem` has credited this; grant its goods")?;
+    check_size("the bytes of a receipt", receipt.len(), 1..=RECEIPT_BYTES)?;
+    let grain = receipt_of(ctx, &receipt);
+    let refused = ctx.get::<RefusedPurchases>(REFUSALS).take(user.clone(), shop.clone(), receipt).await?;
+    grain.assign(shop, user, refused).await.map(drop)
+}
+
 pub(super) fn open_to(node: NodeBuilder, tokens: &[&str]) -> NodeBuilder {
     node.open_to::<cashier::Credit>(tokens)
         .open_to::<cashier::Refund>(tokens)
         .open_to::<cashier::AppleNotification>(tokens)
+        .open_to::<cashier::AllowSandbox>(tokens)
         .open_to::<cashier::Find>(tokens)
         .open_to::<cashier::ImportRedeemed>(tokens)
 }

@@ -2,17 +2,21 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::SystemTime,
 };
 
+use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
     apple::AppStore,
+    change::{Change, OnChange},
     google::GooglePlay,
-    purchase::{APPLE, GOOGLE, MAX_QUANTITY, Order, Purchase, REDEEM, Sale, account_token},
+    purchase::{APPLE, GOOGLE, Objection, Order, Purchase, REDEEM, Sale, account_token},
+    receipts::Receipt,
 };
-use crate::{Code, Goods, KitError, clock::unix_ms, error::check_size, wallet::RECEIPT_BYTES};
+use crate::{Code, Goods, KitError, clock::unix_ms};
 
 /// A client gets the whole catalogue in one answer.
 const MAX_PRODUCTS: usize = 1_000;
@@ -31,6 +35,8 @@ pub struct Shop {
     testers: BTreeSet<String>,
     checks_account_tokens: bool,
     since_ms: u64,
+    pub(super) moves_on_restore: bool,
+    pub(super) on_change: Option<OnChange>,
 }
 
 /// An entry of the catalogue. Prices are set in the shops.
@@ -122,6 +128,21 @@ impl Shop {
         Self { since_ms: unix_ms(time), ..self }
     }
 
+    /// Moves a permanent product to the account that sends its receipt, as "restore purchases" needs after a reinstall.
+    /// Without this, only support moves it, and only one whose account is erased goes to the next sender.
+    pub fn move_on_restore(self) -> Self {
+        Self { moves_on_restore: true, ..self }
+    }
+
+    /// Calls `hook` in each transaction in which a purchase changes a wallet. It may run again after a fault, and only its
+    /// sends take effect exactly once. Its error refuses the change.
+    pub fn on_change(
+        self,
+        hook: impl Fn(&Ctx<Receipt>, &Change) -> Result<(), PlatformError> + Send + Sync + 'static,
+    ) -> Self {
+        Self { on_change: Some(Arc::new(hook)), ..self }
+    }
+
     pub(super) fn app_store(&self) -> Result<&AppStore, KitError> {
         self.apple.as_ref().ok_or_else(|| Code::NotFound.error("this game has no App Store; add Shop::apple"))
     }
@@ -140,39 +161,48 @@ impl Shop {
         self.allows_sandbox || !self.testers.is_empty()
     }
 
-    pub(super) fn listed(&self, id: &str) -> Result<&Product, KitError> {
-        let missing =
-            || Code::NotFound.error("the catalogue has no such product; this call has not used the receipt");
-        self.products.get(id).ok_or_else(missing)
+    pub(super) fn takes_sandbox_of(&self, user: &str) -> bool {
+        self.allows_sandbox || self.testers.contains(user)
     }
 
-    pub(super) fn order(&self, sale: Sale, user: &str) -> Result<Order, KitError> {
-        let Sale { shop, receipt, product, quantity, is_sandbox, .. } = sale;
-        check_size("the bytes of a receipt", receipt.len(), 1..=RECEIPT_BYTES)?;
-        Code::Invalid.unless((1..=MAX_QUANTITY).contains(&quantity), "the quantity must be 1 to 1,000")?;
-        Code::Forbidden.unless(
-            !is_sandbox || self.allows_sandbox || self.testers.contains(user),
-            "this is a sandbox purchase; the game must allow it with Shop::allow_sandbox_for",
-        )?;
-        let is_own = sale.account_token.is_none_or(|token| token.eq_ignore_ascii_case(&account_token(user)));
-        Code::Forbidden.unless(
-            is_own || !self.checks_account_tokens,
-            "this was bought for another account; log in to that",
-        )?;
-
-        let mut goods = self.listed(&product)?.goods.clone();
-        goods.0.values_mut().for_each(|amount| *amount = amount.saturating_mul(quantity));
+    /// Fails if the catalogue has no goods for it.
+    pub(super) fn order(&self, sale: &Sale, user: &str) -> Result<Order, KitError> {
+        let missing =
+            || Code::NotFound.error("the catalogue has no such product; this call has not used the receipt");
+        let mut goods = self.products.get(&sale.product).ok_or_else(missing)?.goods.clone();
+        goods.0.values_mut().for_each(|amount| *amount = amount.saturating_mul(sale.quantity));
         goods.check(PRODUCT_KINDS)?;
-        let objection = if sale.bought_ms.is_some_and(|ms| ms < self.since_ms) {
-            Some("this purchase is older than the game's shop; ask the game's support".to_owned())
-        } else {
-            sale.is_consumed
-                .then(|| "this purchase was consumed elsewhere; ask the game's support".to_owned())
+        let purchase = Purchase {
+            shop: sale.shop.clone(),
+            receipt: sale.receipt.clone(),
+            user: Some(user.to_owned()),
+            product: sale.product.clone(),
+            quantity: sale.quantity,
+            goods,
+            is_sandbox: sale.is_sandbox,
+            ..Purchase::default()
         };
-        let user = Some(user.to_owned());
-        let purchase =
-            Purchase { shop, receipt, user, product, quantity, goods, is_sandbox, ..Purchase::default() };
-        Ok(Order { purchase, objection, confirmation: None })
+        Ok(Order::of(purchase, sale.confirmation.clone()))
+    }
+
+    /// Why a receipt that nobody has used is not credited, unless support does it.
+    pub(super) fn objection(&self, sale: &Sale, user: &str) -> Option<Objection> {
+        let is_own =
+            sale.account_token.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(&account_token(user)));
+        let (cause, error) = if self.checks_account_tokens && !is_own {
+            let why = "this was bought for another account; log in to that, or ask the game's support";
+            ("other_account", Code::Forbidden.error(why))
+        } else if sale.bought_ms.is_some_and(|ms| ms < self.since_ms) {
+            (
+                "too_old",
+                Code::Conflict.error("this purchase is older than the game's shop; ask the game's support"),
+            )
+        } else if sale.is_consumed {
+            ("consumed", Code::Conflict.error("this purchase was consumed elsewhere; ask the game's support"))
+        } else {
+            return None;
+        };
+        Some(Objection { cause, error })
     }
 }
 

@@ -10,11 +10,7 @@ use std::{
 use millet::{all::*, reminders::Schedule};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    purchase::{GOOGLE, hashed},
-    receipts::Receipt,
-    shop::Shop,
-};
+use super::{play_tokens::PlayToken, purchase::hashed, shop::Shop};
 use crate::{KitError, clock::now_ms};
 
 const POLLER: u64 = 0;
@@ -68,7 +64,7 @@ impl VoidedPurchases {
         let (began, token) = self.cursor.next_page.take().unzip();
         let page = shop.google_play()?.voided(ctx, from.max(earliest), token.as_deref()).await?;
         for voided in &page.voided_purchases {
-            ctx.send::<Receipt>(hashed(&voided.receipt())).refund(GOOGLE.to_owned(), voided.notice())?;
+            ctx.send::<PlayToken>(hashed(&voided.purchase_token)).void(voided.order_id(), voided.notice())?;
         }
         let began = began.unwrap_or(now);
         match page.next_token() {

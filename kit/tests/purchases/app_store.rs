@@ -59,7 +59,7 @@ impl Signer {
         Self { root: root.der().to_vec(), header: json!({ "alg": "ES256", "x5c": chain }), key }
     }
 
-    fn sign(&self, payload: &Value) -> String {
+    pub fn sign(&self, payload: &Value) -> String {
         let signed = [&self.header, payload].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))

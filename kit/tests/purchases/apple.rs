@@ -21,7 +21,7 @@ use super::{
 use crate::game::*;
 
 impl Signer {
-    fn shop(&self) -> Shop {
+    pub fn shop(&self) -> Shop {
         catalogue().apple(AppStore::new(APP, &self.root).unwrap())
     }
 }
@@ -48,7 +48,7 @@ async fn a_forged_or_foreign_transaction_stores_nothing() {
         (json!({ "signedDate": 2 * SIGNED_MS }), "Expired"),
         (json!({ "bundleId": "com.example.other" }), "another app"),
         (json!({ "environment": "Sandbox" }), "sandbox"),
-        (json!({ "revocationDate": SIGNED_MS }), "refunded"),
+        (json!({ "environment": "Xcode" }), "Xcode"),
         (json!({ "inAppOwnershipType": "FAMILY_SHARED" }), "shared"),
         (json!({ "type": "Auto-Renewable Subscription" }), "subscription"),
         (json!({ "productId": "gold_200" }), "catalogue"),
@@ -114,6 +114,36 @@ async fn the_latest_notification_holds_in_any_order() {
     assert_eq!([notify("REFUND", 4, &partly).await, notify("REFUND", 4, &partly).await], [75; 2]);
     assert_eq!(notify("REFUND", 5, &revoked).await, 0);
     assert_eq!(notify("REFUND_REVERSED", 6, &paid).await, 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refund_that_the_device_hands_in_takes_the_goods_back() {
+    let apple = Signer::genuine();
+    let cluster = open(apple.shop()).await;
+    let (ada, revoked) = (buyer(&cluster, "ada"), json!({ "revocationDate": SIGNED_MS }));
+    ada.apple(apple.transaction(1, json!({}))).await.unwrap();
+    for id in [1, 2] {
+        assert_eq!(code(ada.apple(apple.transaction(id, revoked.clone())).await), Code::Conflict);
+    }
+    assert_eq!(code(ada.apple(apple.transaction(2, json!({}))).await), Code::Conflict);
+    assert_eq!(gold_of(&cluster, "ada").await, 0);
+
+    // A later reversal holds against the device's old copy.
+    let reversal = apple.notification("REFUND_REVERSED", 1, &apple.transaction(1, json!({})));
+    cluster.get::<CashierService>(CASHIER).apple_notification(reversal).await.unwrap();
+    assert_eq!(code(ada.apple(apple.transaction(1, revoked)).await), Code::Conflict);
+    assert_eq!(gold_of(&cluster, "ada").await, 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn owned_purchases_that_are_sent_again_block_no_new_one() {
+    let apple = Signer::genuine();
+    let cluster = open(apple.shop()).await;
+    let (ada, owned) = (buyer(&cluster, "ada"), apple.transaction(1, json!({})));
+    for _ in 0..70 {
+        ada.apple(owned.clone()).await.unwrap();
+    }
+    assert!(ada.apple(apple.transaction(2, json!({}))).await.unwrap().is_new);
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,20 +15,28 @@ use crate::{game::*, stand_in};
 const POLL: Duration = Duration::from_secs(10 * 60);
 
 impl Play {
-    fn shop(&self) -> Shop {
-        catalogue().google(GooglePlay::new(APP, &self.key_file()).unwrap().api_url(&self.server.url()))
+    fn app(&self) -> GooglePlay {
+        GooglePlay::new(APP, &self.key_file()).unwrap().api_url(&self.server.url())
     }
 
-    async fn until_set(&self, purchase: &str, state: &str) {
+    pub fn sells(&self, shop: Shop) -> Shop {
+        shop.google(self.app())
+    }
+
+    pub fn shop(&self) -> Shop {
+        self.sells(catalogue())
+    }
+
+    pub async fn until_set(&self, purchase: &str, state: &str) {
         eventually(async || (self.books().purchases[purchase][state] == 1).then_some(())).await;
     }
 
-    fn count(&self, path_end: &str) -> usize {
+    pub fn count(&self, path_end: &str) -> usize {
         self.server.seen().iter().filter(|request| request.path.ends_with(path_end)).count()
     }
 }
 
-async fn buy(cluster: &Cluster, user: &str, token: &str) -> CallResult<Credited, KitError> {
+pub async fn buy(cluster: &Cluster, user: &str, token: &str) -> CallResult<Credited, KitError> {
     buyer(cluster, user).google("gold_100".into(), token.into()).await
 }
 
@@ -38,14 +46,15 @@ async fn only_a_paid_token_counts_and_an_outage_refuses_none() {
     let cluster = open(play.shop()).await;
     assert_eq!(code(buy(&cluster, "ada", "../t1").await), Code::Invalid);
     assert!(play.server.seen().is_empty());
-    for fault in [("/token", 400), ("t1", 403), ("t1", 429), ("t1", 503), ("t1", 200), ("t1", 0)] {
+    for fault in [("/token", 400), ("t1", 403), ("t1", 429), ("t1", 503), ("t1", 0)] {
         play.books().faults.push(fault);
         assert!(matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_))), "{fault:?}");
     }
+    play.books().faults = vec![("t1", 200); 2];
+    assert!(matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_))));
     assert_eq!(code(buy(&cluster, "ada", "t1").await), Code::Forbidden);
     let cases = [
         (json!({ "purchaseState": 1 }), Code::Conflict),
-        (json!({ "purchaseState": 2 }), Code::Insufficient),
         (json!({ "purchaseType": 0 }), Code::Forbidden),
         (json!({ "productId": "gold_1" }), Code::Forbidden),
         (json!({ "consumptionState": 1 }), Code::Conflict),
@@ -69,6 +78,14 @@ async fn only_a_paid_token_counts_and_an_outage_refuses_none() {
     cluster.get::<WalletService>(key("cy")).redeem("t2".into(), gold(100)).await.unwrap();
     eventually(async || buyer(&cluster, "cy").list(None).await.ok()?.pop()).await;
     assert_eq!(code(buy(&cluster, "bob", "t2").await), Code::Conflict);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_game_sets_how_long_google_may_take() {
+    let play = Play::start();
+    play.sell("gold_100", "t1", json!({}));
+    let cluster = open(catalogue().google(play.app().timeout(Duration::ZERO))).await;
+    assert!(buy(&cluster, "ada", "t1").await.unwrap_err().to_string().contains("has not answered in 0ns"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,14 +4,18 @@ mod app_store;
 mod apple;
 mod google;
 mod play;
+mod play_tokens;
+mod restores;
+mod support;
 
 use millet::{all::CallResult, testing::*};
 use millet_kit::{
     Code, Kit, KitError,
+    desk::{DESK, DeskService},
     gm::{By, GM, GmService},
     purchases::{
         AppStore, CASHIER, CashierService, Credited, GooglePlay, Product, PurchasesRef, PurchasesService,
-        Shop,
+        Refused, Shop,
     },
     wallet::WalletService,
 };
@@ -30,12 +34,15 @@ fn catalogue() -> Shop {
 fn kit(apple_root: &[u8], google_key: &str) -> Result<Kit, KitError> {
     let shop = catalogue()
         .apple(AppStore::new("com.example.game", apple_root)?)
-        .google(GooglePlay::new("com.example.game", google_key)?);
+        .google(GooglePlay::new("com.example.game", google_key)?)
+        .move_on_restore();
     Ok(Kit::new().accounts().shop(shop).shop_token("shop").untradable(["gold"]))
 }
 
 async fn open(shop: Shop) -> Cluster {
-    start(move |node| Kit::new().gm().shop(shop.clone()).install(stand_in::reach(node)).grain::<Hero>()).await
+    let kit = Kit::new().desk().shop(shop);
+    start(move |node| kit.clone().install(stand_in::reach(node)).grain::<Hero>().grain::<restores::Patron>())
+        .await
 }
 
 fn buyer(cluster: &Cluster, user: &str) -> PurchasesRef {
@@ -51,6 +58,15 @@ pub async fn erase(cluster: &Cluster, user: &str) {
     let gm = cluster.get::<GmService>(GM);
     gm.erase(By::new("eve", "ticket 7"), user.into()).await.unwrap();
     eventually(async || gm.audit(None, None).await.ok().filter(|log| log[0].is_done)).await;
+}
+
+/// The newest refusal with this cause, once the desk has it.
+async fn refused(cluster: &Cluster, cause: &str) -> Refused {
+    let desk = cluster.get::<DeskService>(DESK);
+    eventually(async || {
+        desk.refused(None, None).await.ok()??.refused.into_iter().find(|row| row.cause == cause)
+    })
+    .await
 }
 
 /// All that purchases have stored.

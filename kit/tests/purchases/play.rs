@@ -22,7 +22,7 @@ pub struct Play {
 
 #[derive(Default)]
 pub struct Books {
-    /// By `PRODUCT/tokens/TOKEN`.
+    /// By `PRODUCT/tokens/TOKEN`, as `products.get` answers.
     pub purchases: BTreeMap<String, Value>,
     /// Pages.
     pub voided: Vec<Value>,
@@ -31,6 +31,10 @@ pub struct Books {
     pub revoked: u32,
     /// The ends of paths, each with a status that it gets once. With 0, the request runs and its answer is lost.
     pub faults: Vec<(&'static str, u16)>,
+    /// The `reason` of every error.
+    pub reason: &'static str,
+    /// It knows only `products.get`.
+    pub lacks_version_2: bool,
 }
 
 impl Play {
@@ -74,7 +78,10 @@ impl Books {
         match answer {
             Ok(Value::Null) => (204, String::new()),
             Ok(body) => (200, body.to_string()),
-            Err(status) => (status, json!({ "error": { "code": status } }).to_string()),
+            Err(status) => (
+                status,
+                json!({ "error": { "code": status, "errors": [{ "reason": self.reason }] } }).to_string(),
+            ),
         }
     }
 
@@ -86,7 +93,11 @@ impl Books {
             .header("authorization")
             .and_then(|text| text.strip_prefix("Bearer ")?.parse::<u32>().ok());
         token.filter(|token| *token > self.revoked).ok_or(401_u16)?;
-        let Some(path) = request.path.strip_prefix(PURCHASES).unwrap().strip_prefix("products/") else {
+        let path = request.path.strip_prefix(PURCHASES).unwrap();
+        if let Some(name) = path.strip_prefix("productsv2").filter(|_| !self.lacks_version_2) {
+            return self.in_version_2(name).ok_or(400);
+        }
+        let Some(path) = path.strip_prefix("products/") else {
             let page: usize = request.param("token").map_or(0, |token| token.parse().unwrap());
             let next =
                 (page + 1 < self.voided.len()).then(|| json!({ "nextPageToken": (page + 1).to_string() }));
@@ -102,6 +113,28 @@ impl Books {
             _ => return Err(404),
         };
         if std::mem::replace(&mut purchase[state], json!(1)) == 1 { Err(400) } else { Ok(Value::Null) }
+    }
+
+    /// All products whose names end with `/tokens/TOKEN`, as one purchase.
+    fn in_version_2(&self, end: &str) -> Option<Value> {
+        let lines = Vec::from_iter(
+            self.purchases.iter().filter_map(|(name, it)| Some((name.strip_suffix(end)?, it))),
+        );
+        let done = |state: &Value, yes, no| if *state == 1 { yes } else { no };
+        let items = Vec::from_iter(lines.iter().map(|(product, it)| {
+            let state = done(&it["consumptionState"], "CONSUMED", "YET_TO_BE_CONSUMED");
+            let offer = json!({ "quantity": it["quantity"], "consumptionState": format!("CONSUMPTION_STATE_{state}") });
+            json!({ "productId": it["productId"].as_str().unwrap_or(product), "productOfferDetails": offer })
+        }));
+        let first = lines.first()?.1;
+        let state = ["PURCHASED", "CANCELLED", "PENDING"][first["purchaseState"].as_u64()? as usize];
+        let acknowledgement = done(&first["acknowledgementState"], "ACKNOWLEDGED", "PENDING");
+        Some(json!({
+            "productLineItem": items, "purchaseStateContext": { "purchaseState": state }, "orderId": first["orderId"],
+            "acknowledgementState": format!("ACKNOWLEDGEMENT_STATE_{acknowledgement}"),
+            "purchaseCompletionTime": (state == "PURCHASED").then_some("2027-01-15T08:00:00Z"),
+            "testPurchaseContext": (first["purchaseType"] == 0).then(|| json!({ "fopType": "TEST" })),
+        }))
     }
 
     fn log_in(&mut self, request: &Seen) -> Option<Value> {

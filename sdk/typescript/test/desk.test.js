@@ -1,7 +1,10 @@
 // The kit's support desk in Chromium, on the arena's three nodes. SCREENSHOTS names a folder for pictures.
 
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect } from "@millet/client";
@@ -56,14 +59,14 @@ async function newPlayer(t, name, grant) {
   return me;
 }
 
-async function signIn(t, name, hash = "") {
+async function signIn(t, name, hash = "", url = consoleUrl) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
   context.setDefaultTimeout(60_000);
   const errors = [];
   context.on("weberror", (event) => errors.push(event.error()));
   t.after(() => context.close().then(() => deepEqual(errors, [])));
   const page = await context.newPage();
-  await page.goto(consoleUrl + hash);
+  await page.goto(url + hash);
   await page.fill("[name=token]", TOKENS[name]);
   await page.keyboard.press("Enter");
   return page;
@@ -122,6 +125,80 @@ test("support gets from a name to the return of a traded ruby in four clicks", a
   await page.emulateMedia({ colorScheme: "dark" });
   await page.setViewportSize({ width: 390, height: 800 });
   await review(page, "phone");
+  for (const part of [trade.locator(".badge").first(), button(card(page, "Ledger"), "Reverse").first()]) {
+    const { x, width } = await part.boundingBox();
+    ok(x >= 0 && x + width <= 390, "the ledger's amounts and buttons fit a phone");
+  }
+});
+
+/** A node with chat and a shop, whose Google Play answers every token with a licence tester's purchase. */
+async function startShop(t) {
+  const purchase = {
+    purchaseStateContext: { purchaseState: "PURCHASED" },
+    productLineItem: [{ productId: "gold_100" }],
+    testPurchaseContext: { fopType: "TEST" },
+  };
+  const play = createServer(({ url }, response) =>
+    response.end(JSON.stringify(url === "/token" ? { access_token: "t", expires_in: 3599 } : purchase)),
+  );
+  await once(play.listen(0, "127.0.0.1"), "listening");
+  t.after(() => play.close());
+  const url = `http://127.0.0.1:${play.address().port}`;
+  const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ type: "pkcs8", format: "pem" });
+  const node = await start("examples/desk-node", [], {
+    PLAY_URL: url,
+    PLAY_KEY: JSON.stringify({ client_email: "game", private_key: key, token_uri: `${url}/token` }),
+    MILLET_CLUSTER_SESSION_TTL_MS: "30000",
+    MILLET_NODE_ROLES: "meta,worker,gateway",
+    MILLET_NODE_DATA_DIR: join(scratch, "shop"),
+    MILLET_NODE_API_LISTEN: "",
+    MILLET_SECURITY_TOKENS_FILE: join(scratch, "tokens"),
+    ...Object.fromEntries(["PEER", "CLIENT", "ADMIN"].map((port) => [`MILLET_NODE_${port}_LISTEN`, "127.0.0.1:0"])),
+  });
+  t.after(() => node.stop());
+  return JSON.parse(node.line);
+}
+
+test("support reads a report, removes its message, and lets a reviewer buy", async (t) => {
+  const { client, admin } = await startShop(t);
+  const guest = async (name) => {
+    const me = await connect(`ws://${client}`, { WebSocket });
+    t.after(() => me.close());
+    await until(() => me.request("kit.Login.device", { secret: name.repeat(11) }).catch(console.warn));
+    await me.request("kit.Account.rename", { name });
+    return me;
+  };
+  const [ada, eve] = [await guest("Ada"), await guest("Eve")];
+  // A user can be written to a moment after the first login.
+  let id;
+  const say = () => eve.request("kit.Chat.say", { user: ada.user, text: MARKUP }).catch(console.warn);
+  await until(async () => (id = await say()));
+  await ada.request("kit.Chat.report", { user: eve.user, id, reason: `Rude ${MARKUP}` });
+  const buy = (token) => ada.request("kit.Purchases.google", { product: "gold_100", token });
+  await rejects(buy("first"), ({ details }) => details.code === "forbidden");
+
+  const page = await signIn(t, "sue", "#/pages/desk", `http://${admin}/console/`);
+  await shows(card(page, "Reports").locator("tr"), /Eve.*Rude <img.*<img/);
+  await shows(card(page, "Refused purchases"), "sandbox purchase");
+  equal(await page.locator("main img").count(), 0);
+  await review(page, "queues");
+  await page.setViewportSize({ width: 390, height: 800 });
+  await review(page, "queues-phone");
+  const submit = async (opener, verb = opener) => {
+    await button(page.locator("main"), opener).click();
+    await page.fill("dialog [name=reason]", "Ticket 12");
+    await button(page.locator("dialog"), verb).click();
+    await shows(page.locator(".note.good"), `Done: ${verb}`);
+  };
+  await submit("Remove message", "Remove");
+  await until(async () => !(await ada.request("kit.Chat.history", { user: eve.user })).some((it) => it.id === id));
+  await shows(card(page, "Reports"), "removed");
+  await submit("Close", "Close report");
+  await shows(card(page, "Reports"), "No open reports");
+  await submit("Credit");
+  await submit("Allow sandbox");
+  await buy("second");
+  deepEqual(await balance(ada), { gold: 200 });
 });
 
 test("a form counts once, markup stays text, and numbers stay exact", async (t) => {

@@ -37,11 +37,21 @@ struct Dated {
     signed_date: u64,
 }
 
+#[derive(Deserialize)]
+struct Made {
+    environment: String,
+}
+
 /// The payload, if the App Store has signed it.
 pub(super) fn verify<T: DeserializeOwned>(jws: &str, roots: &[TrustAnchor<'_>]) -> Result<T, KitError> {
     check_size("the bytes of Apple's signed data", jws.len(), 1..=JWS_BYTES)?;
     let (signed, signature) = jws.rsplit_once('.').ok_or_else(malformed)?;
     let (header, payload) = signed.split_once('.').ok_or_else(malformed)?;
+    if decode(payload).is_ok_and(|Made { environment }| environment == "Xcode") {
+        let why =
+            "Xcode's local StoreKit testing has signed this; turn its configuration off, and use the sandbox";
+        return Err(Code::Invalid.error(why));
+    }
     let (Header { alg, x5c }, Dated { signed_date }) = (decode(header)?, decode(payload)?);
     // The third certificate is a root, and proves nothing.
     let ("ES256", [leaf, intermediate, _]) = (alg.as_str(), x5c.as_slice()) else {

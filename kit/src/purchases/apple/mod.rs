@@ -6,7 +6,7 @@ use rustls::pki_types::{CertificateDer, TrustAnchor, pem::PemObject as _};
 use serde::Deserialize;
 
 use super::{
-    purchase::{APPLE, Sale},
+    purchase::{APPLE, Objection, Sale},
     refunds::{Notice, WHOLE_SHARE},
 };
 use crate::{Code, KitError};
@@ -33,6 +33,7 @@ struct Transaction {
     #[serde(rename = "type")]
     kind: String,
     purchase_date: u64,
+    signed_date: u64,
     quantity: Option<u64>,
     in_app_ownership_type: Option<String>,
     app_account_token: Option<String>,
@@ -46,12 +47,15 @@ struct Transaction {
 struct Notification {
     notification_type: String,
     signed_date: u64,
+    /// Each type has one of these four.
+    #[serde(alias = "summary", alias = "externalPurchaseToken", alias = "appData")]
     data: Option<NotificationData>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct NotificationData {
+    bundle_id: Option<String>,
     signed_transaction_info: Option<String>,
 }
 
@@ -75,18 +79,40 @@ impl AppStore {
     }
 
     pub(super) fn sale(&self, signed: &str) -> Result<Sale, KitError> {
-        let transaction = self.transaction(signed)?;
-        Code::Invalid.unless(
-            transaction.is_one_time(),
-            "this is a subscription; the shop takes only one-time purchases",
-        )?;
-        Code::Forbidden.unless(
-            transaction.in_app_ownership_type.as_deref().is_none_or(|owner| owner == "PURCHASED"),
-            "this purchase is shared; only its buyer gets the goods",
-        )?;
-        Code::Conflict.unless(transaction.revocation_date.is_none(), "this purchase was refunded")?;
+        let transaction: Transaction = jws::verify(signed, &self.roots)?;
+        let refund = transaction.revocation_date.map(|_| transaction.refund(transaction.signed_date));
+        Ok(Sale { refund, ..self.read(transaction) })
+    }
+
+    /// The sale that a notification is about, with its refund or its objection. `None` for one that needs no action.
+    pub(super) fn notice(&self, signed: &str) -> Result<Option<Sale>, KitError> {
+        let Notification { notification_type, signed_date, data } = jws::verify(signed, &self.roots)?;
+        let bundle_id = data.as_ref().and_then(|data| data.bundle_id.as_deref());
+        if let Some(objection) = bundle_id.and_then(|id| self.other_app(id)) {
+            return Ok(Some(Sale { shop: APPLE.to_owned(), objection: Some(objection), ..Sale::default() }));
+        }
+        let is_refund = match notification_type.as_str() {
+            "REFUND" => true,
+            "REFUND_REVERSED" => false,
+            _ => return Ok(None),
+        };
+        let inner = data.and_then(|data| data.signed_transaction_info);
+        let inner = inner.ok_or_else(|| Code::Invalid.error("this refund has no signedTransactionInfo"))?;
+        let transaction: Transaction = jws::verify(&inner, &self.roots)?;
+        let refund = if is_refund {
+            transaction.refund(signed_date)
+        } else {
+            Notice::Share { at_ms: signed_date, share: 0 }
+        };
+        let (objection, is_one_time) = (self.other_app(&transaction.bundle_id), transaction.is_one_time());
+        let needs_action = is_one_time || objection.is_some();
+        Ok(needs_action.then(|| Sale { refund: Some(refund), objection, ..self.read(transaction) }))
+    }
+
+    fn read(&self, transaction: Transaction) -> Sale {
         let (receipt, is_sandbox) = (transaction.receipt(), transaction.is_sandbox());
-        Ok(Sale {
+        Sale {
+            objection: self.other_app(&transaction.bundle_id).or_else(|| transaction.unsupported()),
             shop: APPLE.to_owned(),
             alias: (transaction.transaction_id != receipt).then_some(transaction.transaction_id),
             receipt,
@@ -95,40 +121,35 @@ impl AppStore {
             bought_ms: Some(transaction.purchase_date),
             account_token: transaction.app_account_token.filter(|token| !token.is_empty()),
             is_sandbox,
-            is_consumed: false,
-        })
+            is_permanent: transaction.kind == NON_CONSUMABLE,
+            ..Sale::default()
+        }
     }
 
-    /// The receipt that a notification is about, and its refund. `None` for one that needs no action.
-    pub(super) fn notice(
-        &self,
-        signed: &str,
-        takes_sandbox: bool,
-    ) -> Result<Option<(String, Notice)>, KitError> {
-        let notification: Notification = jws::verify(signed, &self.roots)?;
-        let is_refund = match notification.notification_type.as_str() {
-            "REFUND" => true,
-            "REFUND_REVERSED" => false,
-            _ => return Ok(None),
-        };
-        let inner = notification.data.and_then(|data| data.signed_transaction_info);
-        let inner = inner.ok_or_else(|| Code::Invalid.error("this refund has no signedTransactionInfo"))?;
-        let transaction = self.transaction(&inner)?;
-        let share = if is_refund { transaction.revocation_percentage.unwrap_or(WHOLE_SHARE) } else { 0 };
-        let is_creditable = transaction.is_one_time() && (takes_sandbox || !transaction.is_sandbox());
-        let notice = Notice::Share { at_ms: notification.signed_date, share };
-        Ok(is_creditable.then(|| (transaction.receipt(), notice)))
-    }
-
-    fn transaction(&self, signed: &str) -> Result<Transaction, KitError> {
-        let transaction: Transaction = jws::verify(signed, &self.roots)?;
-        Code::Forbidden
-            .unless(transaction.bundle_id == self.bundle_id, "this purchase was made in another app")?;
-        Ok(transaction)
+    fn other_app(&self, bundle_id: &str) -> Option<Objection> {
+        let why =
+            || format!("this is for another app: {bundle_id}, while AppStore::new has {}", self.bundle_id);
+        (bundle_id != self.bundle_id)
+            .then(|| Objection { cause: "other_app", error: Code::Forbidden.error(why()) })
     }
 }
 
 impl Transaction {
+    fn unsupported(&self) -> Option<Objection> {
+        let error = if !self.is_one_time() {
+            Code::Invalid.error("this is a subscription; the shop takes only one-time purchases")
+        } else if self.in_app_ownership_type.as_deref().is_some_and(|owner| owner != "PURCHASED") {
+            Code::Forbidden.error("this purchase is shared; only its buyer gets the goods")
+        } else {
+            return None;
+        };
+        Some(Objection { cause: "unsupported", error })
+    }
+
+    fn refund(&self, at_ms: u64) -> Notice {
+        Notice::Share { at_ms, share: self.revocation_percentage.unwrap_or(WHOLE_SHARE) }
+    }
+
     fn is_one_time(&self) -> bool {
         self.kind == CONSUMABLE || self.kind == NON_CONSUMABLE
     }

@@ -4,28 +4,32 @@
 mod answers;
 mod service_account;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use answers::{ProductPurchase, VoidedPage};
+use answers::VoidedPage;
+pub(super) use answers::{LookUp, PlayPurchase, PlayState};
 use millet::{
     all::*,
-    security::https::{Request, check_url, escape},
+    security::https::{Request, Response, check_url, escape},
 };
 use service_account::{ServiceAccount, failed, parse};
 
-use super::purchase::{Confirmation, Sale};
+use super::purchase::Confirmation;
 use crate::{Code, KitError, error::check_size};
 
 const API_URL: &str = "https://androidpublisher.googleapis.com";
 const TOKEN_BYTES: usize = 2_048;
-/// How Google answers for a token that is forged, of another app or product, or gone.
-const UNKNOWN_TOKEN: [u16; 3] = [400, 404, 410];
+/// The limit of Google's product ids.
+const PRODUCT_BYTES: usize = 150;
+/// With the four seconds for an access token, a look-up fits the default deadline of a call.
+const TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A game in Google Play.
 #[derive(Clone)]
 pub struct GooglePlay {
     package: String,
     api_url: String,
+    timeout: Duration,
     account: Arc<ServiceAccount>,
 }
 
@@ -36,7 +40,7 @@ impl GooglePlay {
     /// `Invalid` if `key_json` is not such a file.
     pub fn new(package: &str, key_json: &str) -> Result<Self, KitError> {
         let account = Arc::new(ServiceAccount::parse(key_json)?);
-        Ok(Self { package: package.to_owned(), api_url: API_URL.to_owned(), account })
+        Ok(Self { package: package.to_owned(), api_url: API_URL.to_owned(), timeout: TIMEOUT, account })
     }
 
     /// Asks this server instead of Google's, such as a test's. Access tokens come from the key file's `token_uri`.
@@ -49,42 +53,50 @@ impl GooglePlay {
         Self { api_url: url.trim_end_matches('/').to_owned(), ..self }
     }
 
-    pub(super) async fn sale(
+    /// Waits so long for each answer of the API, instead of six seconds. A client's request may need a longer deadline then.
+    #[must_use]
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Looks a client's token up.
+    pub(super) async fn purchase(
         &self,
         ctx: &Ctx<impl Grain>,
         product: &str,
         token: &str,
-    ) -> CallResult<Sale, KitError> {
+    ) -> CallResult<LookUp, KitError> {
         check_size("the bytes of a purchase token", token.len(), 1..=TOKEN_BYTES)?;
-        // The token becomes a segment of a path, and must have one spelling.
-        let is_plain = token.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
-        Code::Invalid
-            .unless(is_plain && !token.starts_with('.'), "this is not a purchase token of Google Play")?;
-        let unknown =
-            || Code::Forbidden.error("Google Play knows no such purchase of this product in this app");
-        Ok(self.look_up(ctx, product, token).await?.ok_or_else(unknown)?.into_sale(product, token)?)
+        Code::Invalid.unless(is_segment(token), "this is not a purchase token of Google Play")?;
+        let is_product = (1..=PRODUCT_BYTES).contains(&product.len()) && is_segment(product);
+        Code::NotFound
+            .unless(is_product, "the catalogue has no such product; this call has not used the receipt")?;
+        Ok(self.look_up(ctx, product, token).await?)
     }
 
-    /// Consumes or acknowledges a purchase. Safe to retry.
+    /// Consumes or acknowledges a purchase. Safe to retry. False if it is cancelled by now.
     pub(super) async fn confirm(
         &self,
         ctx: &Ctx<impl Grain>,
         confirmation: &Confirmation,
-    ) -> Result<(), PlatformError> {
+    ) -> Result<bool, PlatformError> {
         let Confirmation { product, token, is_consumable } = confirmation;
         let (verb, body) = if *is_consumable { ("consume", "") } else { ("acknowledge", "{}") };
         let url = format!("{}:{verb}", self.purchase_url(product, token));
-        let status = self.account.send(ctx, Request::post(url, "application/json", body)).await?.status;
-        let is_done = match status {
-            200..300 => true,
-            // An earlier try may have succeeded without its answer, or the purchase is cancelled by now.
-            400..500 => {
-                let purchase = self.look_up(ctx, product, token).await?;
-                purchase.is_some_and(|purchase| !purchase.needs_confirmation(*is_consumable))
+        let status = self.send(ctx, Request::post(url, "application/json", body)).await?.status;
+        if (200..300).contains(&status) {
+            return Ok(true);
+        }
+        // An earlier try may have succeeded without its answer.
+        if (400..500).contains(&status)
+            && let LookUp::Found(purchase) = self.look_up(ctx, product, token).await?
+        {
+            let is_cancelled = purchase.state == PlayState::Cancelled;
+            if is_cancelled || purchase.is_confirmed(product, *is_consumable) {
+                return Ok(!is_cancelled);
             }
-            _ => false,
-        };
-        if is_done { Ok(()) } else { Err(failed(verb, status)) }
+        }
+        Err(failed(verb, status))
     }
 
     /// One page of the purchases that were voided since `from_ms`.
@@ -97,7 +109,7 @@ impl GooglePlay {
         let start = page_token
             .map_or_else(|| format!("startTime={from_ms}"), |token| format!("token={}", escape(token)));
         let path = format!("voidedpurchases?{start}&maxResults=1000&includeQuantityBasedPartialRefund=true");
-        parse("the list of voided purchases", &self.account.send(ctx, Request::get(self.url(&path))).await?)
+        parse("the list of voided purchases", &self.send(ctx, Request::get(self.url(&path))).await?)
     }
 
     async fn look_up(
@@ -105,12 +117,21 @@ impl GooglePlay {
         ctx: &Ctx<impl Grain>,
         product: &str,
         token: &str,
-    ) -> Result<Option<ProductPurchase>, PlatformError> {
-        let response = self.account.send(ctx, Request::get(self.purchase_url(product, token))).await?;
-        if UNKNOWN_TOKEN.contains(&response.status) {
-            return Ok(None);
+    ) -> Result<LookUp, PlatformError> {
+        let read = |response: &Response| LookUp::read(response.status, &response.body, product);
+        let url = self.url(&format!("productsv2/tokens/{}", escape(token)));
+        let mut response = self.send(ctx, Request::get(url)).await?;
+        let is_understood =
+            read(&response).map_or(response.status != 200, |it| !matches!(it, LookUp::Unknown));
+        // A game's stand-in that was written for 0.1.2 lacks that route.
+        if !is_understood && self.api_url != API_URL {
+            response = self.send(ctx, Request::get(self.purchase_url(product, token))).await?;
         }
-        parse("the look-up of a purchase", &response).map(Some)
+        read(&response).ok_or_else(|| failed("the look-up of a purchase", response.status))
+    }
+
+    async fn send(&self, ctx: &Ctx<impl Grain>, request: Request) -> Result<Response, PlatformError> {
+        self.account.send(ctx, request.timeout(self.timeout)).await
     }
 
     fn purchase_url(&self, product: &str, token: &str) -> String {
@@ -124,4 +145,9 @@ impl GooglePlay {
             escape(&self.package)
         )
     }
+}
+
+/// It becomes a segment of a path, and must have one spelling.
+fn is_segment(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !text.starts_with('.')
 }

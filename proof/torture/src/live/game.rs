@@ -31,6 +31,7 @@ pub fn install(node: NodeBuilder, steam: SocketAddr, dir: &Path) -> anyhow::Resu
     let shop = Shop::new()
         .product("gem", Product::consumable(Goods::from([("gems", 1)])))
         .own("web")
+        .move_on_restore()
         .apple(AppStore::new(APP, &settings.apple_root)?)
         .google(GooglePlay::new(APP, &settings.google_key)?.api_url(&settings.google_url));
     let duel = Mode::teams(2, 1).property("region").timeout(DAY);
