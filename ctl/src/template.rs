@@ -55,7 +55,7 @@ macro_rules! from {
     };
 }
 
-/// Name in the project, and text. `{name}`, `{lite}` and `{allocator}` are filled in except in Rust.
+/// Name in the project, and text. `{name}`, `{default}`, `{lite}` and `{allocator}` are filled in except in Rust.
 const HELLO: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../templates/hello/Cargo.toml.in")),
     ("Containerfile", include_str!("../templates/hello/Containerfile.in")),
@@ -65,6 +65,10 @@ const HELLO: &[(&str, &str)] = &[
     (".gitignore", "/target\n"),
     (".dockerignore", "target\n.git\n.millet\nmillet-data\n"),
 ];
+
+const HELLO_FEATURES: &str = r#"default = ["cluster", "tokio/test-util"]"#;
+const GAME_FEATURES: &str = r#"# With `tls`, which millet-kit needs, so that adding the kit compiles nothing again.
+default = ["tls", "tokio/test-util"]"#;
 
 /// The Cargo.toml of a game, with the settings of `milletctl dev` from this template.
 macro_rules! manifest {
@@ -139,10 +143,12 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
         Template::React => [REACT, SERVER].concat(),
         Template::Godot => [GODOT, SERVER].concat(),
     };
+    let default = if matches!(new.template, Template::Hello) { HELLO_FEATURES } else { GAME_FEATURES };
     let mut written = Vec::new();
     for (file, text) in files {
         let text = match file {
             "Cargo.toml" | "Containerfile" | "README.md" => {
+                let text = text.replace("{default}", default);
                 text.replace("{name}", &name).replace("{lite}", &lite).replace("{allocator}", &allocator)
             }
             _ => text.to_owned(),

@@ -68,7 +68,7 @@ fn in_project(program: impl AsRef<std::ffi::OsStr>, project: &Path) -> Command {
     command
 }
 
-/// It has the dependencies of the first project, so it shares that one's build.
+/// It shares the first project's build of all that TLS does not change.
 fn the_game_passes_its_crash_test(root: &Path, project: &Path, built: &Path) -> Result<()> {
     fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;
     let printed = said(in_project("cargo", project).env("CARGO_TARGET_DIR", built).arg("test"))?;
