@@ -88,7 +88,7 @@ const LINTS: &[Step] = &[
     CLIPPY,
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
     step("lite", "cargo clippy -p millet-lite -p millet-features -- -D warnings"),
-    // The features of `cargo demo`, the README's first command. Every other step has the realm with all of its own.
+    // The features of `cargo demo`. Every other step has the realm with all of its own.
     step("light-demo", "cargo clippy -p realm -p millet-features --no-default-features -- -D warnings"),
     // The packages whose pages users read. With the variables that `cargo clippy` sets, they are not checked again.
     step(
