@@ -30,7 +30,10 @@ export const session = {
  */
 export const ask = (method, request, metadata) => post(method, request, metadata);
 
-/** The caller's token, and the pages for it. @returns {Promise<{name: string, role: string, pages: ProgramPage[]}>} */
+/**
+ * The caller's token, and the pages for it. Under `milletctl dev`, also the address of the test player.
+ * @returns {Promise<{name: string, role: string, pages: ProgramPage[], player?: string}>}
+ */
 export const listPages = () => post("pages", {});
 
 /**

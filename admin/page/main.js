@@ -48,6 +48,7 @@ const NAVIGATION = [
   ["audit", "Audit", "M5 3h14v18H5zM9 8h6M9 12h6M9 16h3"],
 ];
 const PAGE_ICON = "M3 4h18v16H3zM3 9h18M9 9v11";
+const PLAYER_ICON = "M7 4l13 8-13 8z";
 /** What each permission or role allows. Its own name, such as `destroy`, would read as a warning. */
 const ACCESS = new Map([
   ["support", "Support pages only"],
@@ -58,6 +59,8 @@ const ACCESS = new Map([
 
 /** The views of the program's own pages, by `pages/NAME`. @type {Map<string, View>} */
 const programViews = new Map();
+/** The address of the test player, under `milletctl dev`. @type {string | undefined} */
+let testPlayer;
 const view = byId("view");
 const finder = h("input", {
   name: "grain",
@@ -75,11 +78,12 @@ function show() {
   const [, name = home, query] = location.hash.match(/^#\/([\w/]+)\??(.*)/) ?? [];
   const control = view.contains(document.activeElement) && document.activeElement?.getAttribute("name");
   document.querySelector("dialog")?.close();
-  const links = entries.map(([to, title, d]) => {
-    const icon = svg("svg", { viewBox: "0 0 24 24", "aria-hidden": true }, svg("path", { d }));
-    return h("a", { href: address(to), "aria-current": [name, `${name}s`].includes(to) && "page" }, icon, title);
-  });
-  update(byId("nav"), links);
+  const icon = (/** @type {string} */ d) => svg("svg", { viewBox: "0 0 24 24", "aria-hidden": true }, svg("path", { d }));
+  const links = entries.map(([to, title, d]) =>
+    h("a", { href: address(to), "aria-current": [name, `${name}s`].includes(to) && "page" }, icon(d), title),
+  );
+  // In a tab of its own, the player stays online.
+  update(byId("nav"), [links, testPlayer && h("a", { href: testPlayer, target: "_blank" }, icon(PLAYER_ICON), "Test player")]);
   // On a phone the menu is one row that scrolls.
   const current = byId("nav").querySelector("[aria-current]")?.getBoundingClientRect();
   if (current) byId("nav").scrollLeft += current.left + (current.width - innerWidth) / 2;
@@ -146,6 +150,7 @@ async function enter() {
     return;
   }
   session.pages = token.pages;
+  testPlayer = token.player;
   const permission = lastWord(session.caller?.permission ?? token.role);
   const who = h(
     "p",

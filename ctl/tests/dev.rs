@@ -290,6 +290,11 @@ async fn the_page_is_served_uncached_and_nothing_outside_its_folder() {
     assert!(project.request("POST /", &host).await.starts_with("HTTP/1.1 405"));
     assert!(project.request("GET /", "other.invalid").await.starts_with("HTTP/1.1 403"));
 
+    let game = "GET /.millet/player/game.json";
+    assert!(project.request(game, &host).await.contains(r#""manifest":null"#), "no build has run");
+    assert!(project.request(game, "other.invalid").await.starts_with("HTTP/1.1 403"));
+    assert!(project.request("GET /.millet/player/../lock", &host).await.starts_with("HTTP/1.1 404"));
+
     fs::write(outside, "").unwrap();
     let is_off = async || project.request("GET /", &host).await.contains("no page");
     until_async("the page is off", is_off, LIMIT).await;

@@ -16,6 +16,8 @@ use crate::signals::Ending;
 
 /// The supervisor sets this variable to `1`.
 pub const VARIABLE: &str = "MILLET_SUPERVISED";
+/// `milletctl dev` sets this variable to the address of its test player, to which the console then links.
+pub const PLAYER_VARIABLE: &str = "MILLET_DEV_PLAYER";
 /// The line that a ready node prints on standard output.
 pub const READY: &str = "millet: the node is ready";
 /// The process exits this long after its input has ended, even if it hangs. Above the default drain limit.
@@ -40,6 +42,11 @@ static HAS_INPUT_ENDED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
 /// Whether this process has a supervisor.
 pub fn is_supervised() -> bool {
     std::env::var_os(VARIABLE).is_some_and(|value| value == "1")
+}
+
+/// The address of the supervisor's test player, if it has one.
+pub fn player_page() -> Option<String> {
+    std::env::var(PLAYER_VARIABLE).ok().filter(|_| is_supervised())
 }
 
 /// Tells the supervisor, if there is one, that the node answers calls.

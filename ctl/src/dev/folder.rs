@@ -77,7 +77,7 @@ impl Folder {
         Ok(place)
     }
 
-    fn manifest_file(&self) -> PathBuf {
+    pub fn manifest_file(&self) -> PathBuf {
         self.data().join("manifest.json")
     }
 }

@@ -3,7 +3,8 @@
 //! Here: the flags and the loop. `watch` notices saves, `build` runs cargo, `verdict` judges the manifest, `project`
 //! reads the settings and writes typed clients. `layout` gives each node its ports, `nodes` runs the processes, `proxy`
 //! holds connections while they are replaced, `page` serves files, and `folder` keeps the data between runs.
-//! `logs` decides which of the nodes' lines are printed. `unhosted` warns of grains that the program has forgotten.
+//! `player` has the files of the test player. `logs` decides which of the nodes' lines are printed.
+//! `unhosted` warns of grains that the program has forgotten.
 
 mod build;
 mod folder;
@@ -11,6 +12,7 @@ mod layout;
 mod logs;
 mod nodes;
 mod page;
+mod player;
 mod project;
 mod proxy;
 mod unhosted;
@@ -90,7 +92,7 @@ pub async fn run(dev: &Dev) -> Result<Done, Trouble> {
     let taken = |why: String| {
         Trouble::new(Exit::Failed, why, "stop the program that has the port, or move all ports with --listen")
     };
-    let proxy = Proxy::bind(layout).await.map_err(taken)?;
+    let proxy = Proxy::bind(layout, folder.manifest_file()).await.map_err(taken)?;
     nodes::wait_for_ports(layout).await.map_err(taken)?;
     let mut endings = Endings::new()
         .map_err(|e| Trouble::new(Exit::Failed, format!("cannot listen for Ctrl-C: {e}"), "see ulimit -n"))?;

@@ -23,7 +23,7 @@ use super::{
     build::Build,
     layout::{self, Layout, Port},
     logs::Log,
-    say,
+    player, say,
 };
 
 /// A start that takes longer has failed.
@@ -68,6 +68,7 @@ impl Nodes {
         for number in layout.numbers() {
             let mut command = build.command(root);
             command.arg("node").envs(layout.settings(number));
+            command.env(supervisor::PLAYER_VARIABLE, player::address(layout));
             command.env("MILLET_NODE_DATA_DIR", data.join(layout::name(number)));
             let node = Node::spawn(number, &mut command, &log).map_err(|e| at(&build.program, e))?;
             if is_first {

@@ -1,4 +1,4 @@
-//! Serves the folder that the setting `page` names, over HTTP/1.1. `proxy` accepts the connections.
+//! Serves the folder that the setting `page` names, and the test player, over HTTP/1.1. `proxy` accepts the connections.
 //! Each request reads its file anew, so a page needs no build and no node.
 
 use std::{
@@ -19,7 +19,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use percent_encoding::percent_decode_str;
 use tokio::{net::TcpStream, sync::watch, task::spawn_blocking};
 
-use super::layout::Layout;
+use super::{layout::Layout, player};
 
 /// A file is read whole. A larger one is answered with an error.
 const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -27,12 +27,17 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 type Reply = Response<Full<Bytes>>;
 
-/// Answers the requests of one connection.
-pub async fn serve(client: TcpStream, layout: Layout, folder: watch::Receiver<Option<PathBuf>>) {
+/// Answers the requests of one connection. `manifest` is for the test player.
+pub async fn serve(
+    client: TcpStream,
+    layout: Layout,
+    folder: watch::Receiver<Option<PathBuf>>,
+    manifest: PathBuf,
+) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (request, _) = request.into_parts();
-        let folder = folder.borrow().clone();
-        spawn_blocking(move || answer(&request, layout, folder.as_deref()))
+        let (folder, manifest) = (folder.borrow().clone(), manifest.clone());
+        spawn_blocking(move || answer(&request, layout, folder.as_deref(), &manifest))
     });
     // With a timer, hyper closes a connection that sends no request for 30 s.
     let connection =
@@ -40,7 +45,7 @@ pub async fn serve(client: TcpStream, layout: Layout, folder: watch::Receiver<Op
     let _the_browser_sees_it = connection.await;
 }
 
-fn answer(request: &Parts, layout: Layout, folder: Option<&Path>) -> Reply {
+fn answer(request: &Parts, layout: Layout, folder: Option<&Path>, manifest: &Path) -> Reply {
     // Another site could point its own name at this machine, and then read the files (DNS rebinding).
     let host = request.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let origins = layout.page_origins();
@@ -52,16 +57,27 @@ fn answer(request: &Parts, layout: Layout, folder: Option<&Path>) -> Reply {
         refusal.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
         return refusal;
     }
+    let path = request.uri.path();
+    if let Some(name) = path.strip_prefix(player::PATH) {
+        let name = if name.is_empty() { "index.html" } else { name };
+        let mut found = player::read(name, layout, manifest).map_or_else(
+            |e| failure(&e, path),
+            |bytes| reply(StatusCode::OK, content_type(Path::new(name)), bytes),
+        );
+        found.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(player::POLICY));
+        return found;
+    }
     let Some(folder) = folder else {
         let how = "no page; in Cargo.toml, set page = \"FOLDER\" under [package.metadata.millet.dev]";
         return reply(StatusCode::NOT_FOUND, TEXT, how);
     };
-    let path = request.uri.path();
-    read(folder, path).unwrap_or_else(|e| {
-        let is_missing = matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-        let status = if is_missing { StatusCode::NOT_FOUND } else { StatusCode::INTERNAL_SERVER_ERROR };
-        reply(status, TEXT, format!("{path} in {}: {e}", folder.display()))
-    })
+    read(folder, path).unwrap_or_else(|e| failure(&e, &format!("{path} in {}", folder.display())))
+}
+
+fn failure(e: &io::Error, file: &str) -> Reply {
+    let is_missing = matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+    let status = if is_missing { StatusCode::NOT_FOUND } else { StatusCode::INTERNAL_SERVER_ERROR };
+    reply(status, TEXT, format!("{file}: {e}"))
 }
 
 fn read(folder: &Path, path: &str) -> io::Result<Reply> {

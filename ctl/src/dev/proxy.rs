@@ -41,8 +41,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// It holds connections until [`Proxy::open`].
-    pub async fn bind(layout: Layout) -> Result<Self, String> {
+    /// It holds connections until [`Proxy::open`]. `manifest` is for the test player.
+    pub async fn bind(layout: Layout, manifest: PathBuf) -> Result<Self, String> {
         let (is_open, mut listeners) = (watch::Sender::new(false), JoinSet::new());
         let is_reported = Arc::new(AtomicBool::new(false));
         for port in [Port::Api, Port::Admin, Port::Client] {
@@ -57,7 +57,9 @@ impl Proxy {
         }
         let listener = listen(layout.page()).await?;
         let (page_folder, folder) = watch::channel(None);
-        listeners.spawn(accept(listener, move |client| page::serve(client, layout, folder.clone())));
+        listeners.spawn(accept(listener, move |client| {
+            page::serve(client, layout, folder.clone(), manifest.clone())
+        }));
         Ok(Self { is_open, page_folder, _listeners: listeners })
     }
 

@@ -19,7 +19,8 @@ use crate::{
 /// Each file's name in the SDK's folder, and its bytes.
 type Files = &'static [(&'static str, &'static [u8])];
 
-include!(concat!(env!("OUT_DIR"), "/sdks.rs"));
+const TYPESCRIPT: Files = include!(concat!(env!("OUT_DIR"), "/typescript.rs"));
+const GODOT: Files = include!(concat!(env!("OUT_DIR"), "/godot.rs"));
 
 /// Which SDK, and where.
 #[derive(Args)]
@@ -54,15 +55,13 @@ impl Sdk {
 
     /// Each file's name in that folder, and its bytes.
     pub fn files(self) -> Vec<(&'static str, Vec<u8>)> {
-        let owned = |files: Files| files.iter().map(|(name, bytes)| (*name, bytes.to_vec()));
-        match self {
-            Self::Typescript => {
-                let made =
-                    [("package.json", package().into()), (".gitignore", "/dist\n/node_modules\n".into())];
-                owned(TYPESCRIPT).chain(owned(LICENSE)).chain(made).collect()
-            }
-            Self::Godot => owned(GODOT).collect(),
-        }
+        let (files, made) = match self {
+            Self::Typescript => (TYPESCRIPT, Some((".gitignore", "/dist\n/node_modules\n".into()))),
+            Self::Godot => (GODOT, None),
+        };
+        let written =
+            |name, bytes: &[u8]| if name == "package.json" { package(bytes).into() } else { bytes.into() };
+        files.iter().map(|&(name, bytes)| (name, written(name, bytes))).chain(made).collect()
     }
 }
 
@@ -112,8 +111,8 @@ fn other_sources(folder: &Path, names: &[&str]) -> BTreeSet<PathBuf> {
 }
 
 /// The SDK's package.json, cut down to its ES modules. `tsc` alone builds those, when npm installs the folder.
-fn package() -> String {
-    let whole: Value = serde_json::from_slice(PACKAGE[0].1).expect("the SDK's package.json is JSON");
+fn package(whole: &[u8]) -> String {
+    let whole: Value = serde_json::from_slice(whole).expect("the SDK's package.json is JSON");
     let pick = |from: &Value, keys: &[&str]| {
         Value::from(Map::from_iter(keys.iter().map(|key| ((*key).to_owned(), from[key].clone()))))
     };
@@ -144,7 +143,9 @@ mod tests {
 
     #[test]
     fn each_entry_of_the_package_has_its_source() {
-        let package: Value = serde_json::from_str(&package()).unwrap();
+        let (_, bytes) =
+            Sdk::Typescript.files().into_iter().find(|(name, _)| *name == "package.json").unwrap();
+        let package: Value = serde_json::from_slice(&bytes).unwrap();
         assert!(
             package["exports"]["./react"].is_string() && package["devDependencies"]["typescript"].is_string()
         );

@@ -3,7 +3,7 @@
 
 import { ok } from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
+import { createHmac, randomInt } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import net from "node:net";
@@ -15,6 +15,15 @@ import { program, scratch, until } from "../../../sdk/typescript/test/rig.js";
 const COMMAND_MS = 600_000;
 /** The page, the three forwarded ports, and those of one node. */
 const PORTS = 14;
+const SECRET = "signs the tokens of these tests' players";
+
+/** A token that the projects' gateways accept. */
+export function token(user) {
+  const iat = Math.floor(Date.now() / 1000);
+  const parts = [{ alg: "HS256" }, { sub: user, aud: "players", iat, exp: iat + 3600 }];
+  const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+  return `${signed}.${createHmac("sha256", SECRET).update(signed).digest("base64url")}`;
+}
 
 /** Returns what the command has printed, and fails with that unless its exit code is 0. */
 export async function run(cwd, env, command, ...args) {
@@ -33,7 +42,14 @@ export async function startProject(t, template) {
   writeFileSync(`${executable}.d`, "");
   writeFileSync(join(dir, "build"), `echo '${JSON.stringify({ executable })}'\n`);
 
-  const env = { ...process.env, CARGO: "sh", MILLET_CLUSTER_SESSION_TTL_MS: "30000" };
+  writeFileSync(join(dir, "key"), `hs256:${SECRET}`, { mode: 0o600 });
+  const env = {
+    ...process.env,
+    CARGO: "sh",
+    MILLET_CLUSTER_SESSION_TTL_MS: "30000",
+    MILLET_SECURITY_CLIENT_JWT_KEY_FILE: join(dir, "key"),
+    MILLET_SECURITY_CLIENT_JWT_AUDIENCE: "players",
+  };
   const dev = spawn(milletctl, ["dev", dir, "--listen", `127.0.0.1:${base}`], { env, stdio: "pipe" });
   const exit = once(dev, "exit");
   t.after(() => (dev.kill(), exit));

@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { startChromium } from "../../../sdk/typescript/test/rig.js";
-import { run, startProject } from "./project.mjs";
+import { run, startProject, token } from "./project.mjs";
 
 const axe = createRequire(resolve("package.json"))("axe-core");
 const PHONE = { width: 390, height: 800 };
@@ -17,7 +17,9 @@ async function fits(page, name) {
   for (const size of [{ width: 1280, height: 720 }, PHONE]) {
     await page.setViewportSize(size);
     ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), `${name} is too wide`);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${size.width}.png`) });
+    if (process.env.SCREENSHOTS) {
+      await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${size.width}.png`), fullPage: true });
+    }
   }
   await page.evaluate(axe.source);
   const { violations } = await page.evaluate("axe.run()");
@@ -50,7 +52,63 @@ test("the page plays, fits a phone, and leads to a console that does too", async
   await page.getByText('"ada"').waitFor();
   await fits(page, "console");
   ok((await page.locator("#view").boundingBox()).y < PHONE.height / 4, "the menu fills a phone's first screen");
+
+  [page] = await Promise.all([page.waitForEvent("popup"), page.getByRole("link", { name: "Test player" }).click()]);
+  await t.test("the test player logs in, calls, watches and hears", () => tryTestPlayer(page));
 });
+
+/** Ada has seven taps in the lobby. */
+async function tryTestPlayer(page) {
+  const card = (title) => page.getByRole("region", { name: title, exact: true });
+  const shows = (title, text) => card(title).filter({ hasText: text }).waitFor();
+  const submit = async (title, method, key, args) => {
+    await card(title).locator("select").selectOption(method);
+    await card(title).getByLabel("Key").fill(key);
+    if (args) await card(title).locator("textarea").fill(args);
+    await card(title).locator("form button").click();
+  };
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(error));
+  await shows("Session", "online");
+  const offered = await card("Call").locator("option").allTextContents();
+  deepEqual(offered, ["game.Login.enter", "game.Race.join", "game.Race.tap", "test.Echo.push", "test.Echo.write"]);
+  deepEqual(JSON.parse(await page.inputValue("textarea")), { name: "" });
+
+  await submit("Call", "game.Race.tap", "lobby");
+  await shows("Call", "not_logged_in");
+  for (const [args, why] of [["{", "not JSON"], ["[]", "as an object"], ['{"n": 9007199254740993}', "rounded"]]) {
+    await submit("Call", "game.Login.enter", "", args);
+    await shows("Call", why);
+  }
+  await submit("Call", "game.Login.enter", "", '{"name": "<b>cy"}');
+  await shows("Session", "<b>cy");
+  await submit("Call", "game.Race.join", "lobby");
+  await shows("Session", "race:lobby");
+  await submit("Views", "game.Race.board", "lobby");
+  await shows("Views", '"ada": 7');
+  await submit("Call", "game.Race.tap", "lobby");
+  await shows("Views", '"<b>cy": 1');
+  for (const event of ["gift", "state"]) {
+    await submit("Call", "test.Echo.push", "", JSON.stringify({ event, text: `a ${event}` }));
+    await shows("Answers and events", `"a ${event}"`);
+  }
+  await submit("Call", "test.Echo.write", "", '{"text": "dear cy"}');
+  await page.getByLabel("Name of a confirmed push").fill("letter");
+  await page.keyboard.press("Enter");
+  await shows("Answers and events", '"dear cy"');
+  await fits(page, "player");
+
+  await page.getByRole("button", { name: "Log out" }).click();
+  await shows("Session", /not logged in.*online/);
+  await page.getByLabel("Token").fill("no token");
+  await page.getByRole("button", { name: "Log in" }).click();
+  await card("Answers and events").getByText("connection", { exact: true }).waitFor();
+  await shows("Session", /not logged in.*online/);
+  await page.getByLabel("Token").fill(token("dee"));
+  await page.keyboard.press("Enter");
+  await shows("Session", "dee");
+  deepEqual(errors, []);
+}
 
 test("the React client builds, and passes its own tests", async (t) => {
   const { dir, gateway } = await startProject(t, "react");

@@ -11,7 +11,7 @@ use millet_ports::{
     grpc::Authenticated,
     security::access::unauthenticated,
 };
-use millet_world::World;
+use millet_world::{World, supervisor};
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tonic::{Status, body::Body};
@@ -122,7 +122,11 @@ impl ProgramPages {
             json!({ "name": page.name, "title": page.title, "files": files })
         }));
         let (name, role) = token.map_or(("", ""), |token| (token.name.as_str(), token.role));
-        json!({ "name": name, "role": role, "pages": pages }).to_string().into()
+        let mut list = json!({ "name": name, "role": role, "pages": pages });
+        if let Some(address) = supervisor::player_page() {
+            list["player"] = address.into();
+        }
+        list.to_string().into()
     }
 
     fn head_of_call(
