@@ -10,7 +10,7 @@ use crate::{
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
-    shell, status, store, stub, template, top, version,
+    shell, status, store, stub, template, top, user, version,
 };
 
 /// For whoever is called at night and has never seen a cluster.
@@ -51,6 +51,9 @@ pub enum Command {
     /// Users at the gateways: who is logged in, kicking one, and sending events.
     #[command(subcommand)]
     Client(client::Command),
+    /// Accounts of the game kit: importing those of another system.
+    #[command(subcommand)]
+    User(user::Command),
     /// Rooms of users: which there are, and how many are in them.
     #[command(subcommand)]
     Room(room::Command),
@@ -135,7 +138,7 @@ impl Command {
             Self::Stub(stub) => stub.is_read(),
             Self::Meta(meta) => meta.is_read(),
             Self::Check(_) | Self::Doctor(_) => true,
-            Self::Events(_) | Self::Top(_) | Self::Bench(_) | Self::Context(_) => false,
+            Self::Events(_) | Self::Top(_) | Self::Bench(_) | Self::Context(_) | Self::User(_) => false,
             Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Dev(_) | Self::Sdk(_) => false,
         }
     }
@@ -181,6 +184,7 @@ impl Command {
             Self::Grain(grain::Command::Call(call)) => call::run(call, session).await?.into(),
             Self::Grain(grain) => grain::run(grain, session).await?.into(),
             Self::Client(client) => client::run(client, session).await?.into(),
+            Self::User(user) => user::run(user, session).await?.into(),
             Self::Room(room) => room::run(room, session).await?.into(),
             Self::Reminder(reminder) => reminder::run(reminder, session).await?.into(),
             Self::Job(job) => job::run(job, session).await?.into(),

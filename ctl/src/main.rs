@@ -45,6 +45,7 @@ mod stub;
 mod template;
 mod text;
 mod top;
+mod user;
 mod version;
 mod when;
 mod write;

@@ -272,6 +272,11 @@ pub fn print(text: &str) -> Result<(), Trouble> {
     print_exactly(&shielded(text))
 }
 
+/// As [`print()`], for a write that must say where it has stopped. False if the reader has gone away.
+pub fn print_while_read(text: &str) -> Result<bool, Trouble> {
+    write(&shielded(text))
+}
+
 /// As [`print()`], byte for byte: for output that goes to no terminal.
 pub fn print_exactly(text: &str) -> Result<(), Trouble> {
     match write(text)? {

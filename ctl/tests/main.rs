@@ -13,4 +13,5 @@ mod steady;
 mod support;
 mod template;
 mod terminal;
+mod user;
 mod verbs;

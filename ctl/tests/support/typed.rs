@@ -142,6 +142,13 @@ pub const VERBS: &[(&str, &[&str])] = &[
     ("store-status", &["* store status"]),
     ("store-adopt", &["store adopt realm-07c2 --operation-id a-1", "store adopt realm-07c2 --dry-run"]),
     ("store-move", &["store move --dry-run", "store move --yes", "store move -o json"]),
+    (
+        "user-import",
+        &[
+            "user import {root}/ctl/tests/user/nakama.csv --map nowhere=id",
+            "user import {root}/ctl/tests/user/firebase.csv",
+        ],
+    ),
     ("room-list", &["* room list", "room list --after everybody"]),
     ("room-show", &["* room show lobby"]),
     ("grain-kinds", &["* grain kinds"]),
