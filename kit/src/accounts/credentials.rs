@@ -199,14 +199,14 @@ impl Credential {
     #[idempotent]
     async fn keep_ban(&mut self, ctx: &Ctx<Self>, user: String) -> CallResult<(), KitError> {
         if self.banned_user.replace(user).is_none() {
-            Self::check_ban_later(ctx)?;
+            ctx.send::<Credential>(ctx.key()).expire_ban()?;
         }
         Ok(())
     }
 
     /// The grain sends this to itself while it keeps a ban.
     async fn expire_ban(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        self.ban_reason(ctx).await?.map_or(Ok(()), |_| Self::check_ban_later(ctx))
+        self.watch_ban(ctx).await
     }
 
     async fn has_code(&self, code_digest: String) -> Result<bool, KitError> {

@@ -14,7 +14,6 @@ use super::{assert_no_account, assert_outage, assert_refused, log_in, start_with
 use crate::{
     accounts::device,
     friends::erase,
-    game::WEEK,
     guest::stored_text,
     stand_in::{Seen, StandIn},
 };
@@ -88,7 +87,7 @@ async fn a_ban_outlasts_an_erasure_until_it_is_lifted_or_ends() {
     for player in ["aa", "bb"] {
         let user =
             log_in(&cluster, "steam", &format!("{player}01")).await.unwrap().as_str().unwrap().to_owned();
-        gm.ban(by(), user.clone(), WEEK.as_secs() + 3_600, "cheating".into()).await.unwrap();
+        gm.ban(by(), user.clone(), 600, "cheating".into()).await.unwrap();
         erase(&cluster, &user).await;
         assert_refused(log_in(&cluster, "steam", &format!("{player}02")).await, "banned account: cheating");
         users.push(user);
@@ -103,10 +102,11 @@ async fn a_ban_outlasts_an_erasure_until_it_is_lifted_or_ends() {
     link().await.unwrap();
 
     let names_user = async || stored_text(&cluster, "kit.Credential").await.contains(&users[1]);
-    cluster.skip(WEEK).await;
-    pass(Duration::from_secs(60)).await;
+    cluster.node(0).user(&users[1]).ban(Duration::from_secs(1_200), "more cheating").await.unwrap();
+    cluster.skip(Duration::from_secs(700)).await;
+    pass(Duration::from_secs(30)).await;
     assert!(names_user().await);
-    cluster.skip(WEEK).await;
+    cluster.skip(Duration::from_secs(600)).await;
     eventually(async || (!names_user().await).then_some(())).await;
     assert_ne!(log_in(&cluster, "steam", "bb03").await.unwrap(), users[1]);
 }

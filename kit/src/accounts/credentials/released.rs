@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
-use millet::all::*;
+use millet::{all::*, clients::Ban};
 use serde::{Deserialize, Serialize};
 
 use super::Credential;
 use crate::{
     Code, KitError,
     accounts::providers::{self, Grant},
+    clock::now_ms,
 };
 
-/// A ban can be lifted or replaced, so its end at the erasure says little. A login asks for itself.
+/// A ban is checked at its end, and so often before, because it may be lifted. A login asks for itself.
 const BAN_CHECK_PERIOD: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The node that has the ban may have another time.
+const CLOCK_MARGIN: Duration = Duration::from_secs(30);
 /// The pause after the first failed revocation. It doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 const MAX_PAUSE: Duration = Duration::from_secs(24 * 3600);
@@ -31,25 +34,27 @@ impl Credential {
     /// Refuses a free identity while the ban of its erased user lasts.
     pub(super) async fn check_ban(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         if self.binding.is_none()
-            && let Some(reason) = self.ban_reason(ctx).await?
+            && let Some(ban) = self.standing_ban(ctx).await?
         {
-            return Err(Code::Forbidden.error(format!("{BANNED}: {reason}")).into());
+            return Err(Code::Forbidden.error(format!("{BANNED}: {}", ban.reason)).into());
         }
         Ok(())
     }
 
+    pub(super) async fn watch_ban(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        let Some(ban) = self.standing_ban(ctx).await? else { return Ok(()) };
+        let time_left = Duration::from_millis(ban.until_ms.saturating_sub(now_ms(ctx))) + CLOCK_MARGIN;
+        ctx.send_after::<Credential>(ctx.key(), time_left.min(BAN_CHECK_PERIOD)).expire_ban()
+    }
+
     /// Forgets the user once the ban has ended.
-    pub(super) async fn ban_reason(&mut self, ctx: &Ctx<Self>) -> Result<Option<String>, PlatformError> {
+    async fn standing_ban(&mut self, ctx: &Ctx<Self>) -> Result<Option<Ban>, PlatformError> {
         let Some(user) = self.banned_user.clone() else { return Ok(None) };
         let ban = ctx.user(&user).status().await?.ban;
         if ban.is_none() {
             self.banned_user.clear(ctx).await?;
         }
-        Ok(ban.map(|ban| ban.reason))
-    }
-
-    pub(super) fn check_ban_later(ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        ctx.send_after::<Credential>(ctx.key(), BAN_CHECK_PERIOD).expire_ban()
+        Ok(ban)
     }
 
     pub(super) async fn try_to_revoke(
