@@ -1,23 +1,42 @@
 // The package as it is shipped: size, types, and the samples' copies.
 
-import { equal, ok } from "node:assert/strict";
+import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, join, resolve } from "node:path";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
+import { privateFields } from "../private-fields.js";
 import { program, scratch } from "./rig.js";
 
-test("no build is over 11 KB gzipped, and there is no dependency", (t) => {
+test("no build is over 10 KB gzipped, and there is no dependency", (t) => {
   for (const file of ["millet.js", "esm/index.js", "cjs/index.js"]) {
     const bytes = gzipSync(readFileSync(`dist/${file}`)).length;
     t.diagnostic(`${file}: ${bytes} bytes`);
-    ok(bytes <= 11_000);
+    ok(bytes <= 10_000);
   }
   equal(JSON.parse(readFileSync("package.json")).dependencies, undefined);
   ok(!readFileSync("package-lock.json").includes('"resolved"'), "the lock file names a registry");
+});
+
+test("the modules keep their names for stack traces", async () => {
+  for (const sdk of [await import("@millet/client"), createRequire(import.meta.url)("@millet/client")]) {
+    for (const [name, exported] of Object.entries(sdk)) equal(exported.name, name);
+    await rejects(sdk.connect(""), { error: "bad_options", stack: /at Driver\.run / });
+  }
+});
+
+test("a private field gets a short name only if nothing else has its name", () => {
+  const folder = join(scratch, "fields");
+  mkdirSync(join(folder, "inner"), { recursive: true });
+  const shared = ["typed", "written", "read", "unpacked", "quoted", "shown", "passed"].map((name) => `private ${name};`);
+  const own = "private own; constructor(private given) {} private method() { return this.own; }";
+  writeFileSync(join(folder, "a.ts"), `class A { ${shared.join(" ")} ${own} }`);
+  const uses = 'interface I { typed: 1 } const { unpacked } = f({ written: x.read }, x["quoted"]);';
+  writeFileSync(join(folder, "inner/b.ts"), `${uses} class B { shown; constructor(readonly passed) {} }`);
+  deepEqual(privateFields(folder), ["own", "given"]);
 });
 
 test("views add under 3 KB to a page, and every build has them", () => {
