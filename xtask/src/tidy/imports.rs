@@ -1,4 +1,4 @@
-//! Who may import whom: checks normal and build dependencies against the table of crates in docs/architecture.md.
+//! Who may import whom: checks normal and build dependencies against the table of crates in contributing/crates.md.
 //! A row may also name a module, such as `ports/src/peer`. Its walls are checked against the paths that code names.
 //! Dev-dependencies are free: tests may look from anywhere.
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::workspace::Member;
 
-const PAGE: &str = "docs/architecture.md";
+const PAGE: &str = "contributing/crates.md";
 const HEAD: &str = "| crate or module (folder) | holds | may import | must never know |";
 
 /// A row of the table. Only words in backquotes count.
