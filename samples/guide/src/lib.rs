@@ -10,3 +10,4 @@ pub mod guild;
 pub mod inn;
 pub mod places;
 pub mod process;
+pub mod race;

@@ -2,6 +2,8 @@
 
 #[path = "manual/process.rs"]
 mod process;
+#[path = "manual/race.rs"]
+mod race;
 #[path = "manual/repair.rs"]
 mod repair;
 

@@ -13,6 +13,7 @@ const CONFIG_SOURCE: &str = "world/src/config";
 const CONFIG: &str = "docs/config.md";
 const WALKS: &[&str] = &[
     "docs/architecture.md",
+    "contributing/crates.md",
     "contributing/walks.md",
     "contributing/node.md",
     "contributing/what-to-touch.md",
@@ -24,6 +25,7 @@ const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/views.md", "system-grains/tests/views"),
     ("docs/clients/grid.md", "system-grains/tests/views"),
+    ("docs/clients/match.md", "samples/guide/src/race.rs"),
     ("docs/clients/gateway.md", "server/tests/edge"),
     ("docs/clients/traffic.md", "server/tests/edge"),
     ("docs/tutorial.md", "ctl/templates/game/src"),
