@@ -102,7 +102,7 @@ async function tryTestPlayer(page) {
   await shows("Session", /not logged in.*online/);
   await page.getByLabel("Token").fill("no token");
   await page.getByRole("button", { name: "Log in" }).click();
-  await card("Answers and events").getByText("connection", { exact: true }).waitFor();
+  await shows("Answers and events", "bad_token");
   await shows("Session", /not logged in.*online/);
   await page.getByLabel("Token").fill(token("dee"));
   await page.keyboard.press("Enter");
