@@ -921,6 +921,13 @@ spec:
           annotations:
             summary: "About {{ $value }} connections between nodes went silent in 5 minutes, and were replaced."
             runbook_url: docs/operate/network.md#connections-go-silent
+        - alert: MilletCallsStall
+          expr: "sum by (peer) (increase(millet_peer_stalls_total{namespace=\"play\",service=\"game-millet-admin\"}[5m])) \u003e 0"
+          for: 1m
+          labels: { severity: warning, namespace: "play", service: game-millet-admin }
+          annotations:
+            summary: "Calls to {{ $labels.peer }} got no answer for 15 s, while the node could be reached."
+            runbook_url: docs/operate/network.md#connections-go-silent
         - alert: MilletPeerIsSlow
           expr: "count by (peer) (millet_peer_round_trip_seconds{namespace=\"play\",service=\"game-millet-admin\"} \u003e 100 / 1000 and millet_peer_reachable{namespace=\"play\",service=\"game-millet-admin\"} == 1) \u003e= 2"
           for: 2m

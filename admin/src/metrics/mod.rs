@@ -275,6 +275,8 @@ metrics! {
         "Probes, each a fresh connection, that got no answer.";
     PeerRedials = Counter "millet_peer_redials_total" ["peer"]
         "Connections that went silent and were replaced.";
+    PeerStalls = Counter "millet_peer_stalls_total" ["peer"]
+        "Times that only the connections for calls were silent for 15 s.";
     PeerBytesSent = Counter "millet_peer_sent_bytes_total" ["peer"]
         "Bytes written on the connections that this node has dialled, with those of Raft and saves.";
     PeerBytesTaken = Counter "millet_peer_received_bytes_total" ["peer"]

@@ -23,6 +23,7 @@ pub(super) fn peers(out: &mut Exposition, transport: &Transport, directory: &Dir
         }
         out.labelled(Metric::PeerFailedDials, peer, link.failed_count);
         out.labelled(Metric::PeerRedials, peer, read(&traffic.redials));
+        out.labelled(Metric::PeerStalls, peer, read(&traffic.stalls));
         out.labelled(Metric::PeerBytesSent, peer, read(&traffic.sent_bytes));
         out.labelled(Metric::PeerBytesTaken, peer, read(&traffic.received_bytes));
     }

@@ -143,6 +143,13 @@
   says: "About {{ $value }} connections between nodes went silent in 5 minutes, and were replaced."
   page: network
   section: connections-go-silent
+- alert: MilletCallsStall
+  expr: sum by (peer) (increase(millet_peer_stalls_total{SEL}[5m])) > 0
+  for: 1m
+  severity: warning
+  says: "Calls to {{ $labels.peer }} got no answer for 15 s, while the node could be reached."
+  page: network
+  section: connections-go-silent
 # One lost packet makes one probe slow, so two nodes must agree.
 - alert: MilletPeerIsSlow
   expr: count by (peer) (millet_peer_round_trip_seconds{SEL} > HEARTBEAT_MS / 1000 and millet_peer_reachable{SEL} == 1) >= 2

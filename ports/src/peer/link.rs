@@ -360,7 +360,7 @@ impl Link {
                 },
                 _ = pings.tick() => {
                     let Some(left) = link.patience.checked_sub(link.clock.boottime().since(heard)) else {
-                        break format!("no answer to pings on lane {lane} for {:?}", link.patience);
+                        break link.stalled(lane);
                     };
                     pings.reset_after(pings.period().min(left + TICK));
                     link.lanes[lane].with(|state| state.ping(0));

@@ -45,6 +45,8 @@ pub struct PeerTraffic {
     pub received_bytes: AtomicU64,
     /// Connections that went silent and were replaced.
     pub redials: AtomicU64,
+    /// Links that ended because a lane for calls was silent, while the control lane was answered.
+    pub stalls: AtomicU64,
     /// The peer has answered no probe for a TTL.
     pub is_failing: AtomicBool,
 }

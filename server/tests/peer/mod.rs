@@ -2,6 +2,7 @@
 
 mod liar;
 mod node;
+mod stalls;
 
 use std::{
     any::Any,

@@ -62,6 +62,16 @@ impl Link {
         is_swallowed
     }
 
+    /// Counts that a call lane has used up its patience, and returns why the link ends. The control lane would have ended it
+    /// sooner if the peer were gone. So turns block all of its threads, or only this connection is lost.
+    pub(super) fn stalled(&self, lane: usize) -> String {
+        if let Some(transport) = self.transport.upgrade() {
+            transport.traffic(&self.to.addr).stalls.fetch_add(1, Relaxed);
+        }
+        tracing::warn!(node = %self.to.node, addr = self.to.addr, "calls have stalled, so their link is dialled again");
+        format!("no answer to pings on lane {lane} for {:?}", self.patience)
+    }
+
     pub(super) fn ping(&self, bound: &mut ClockBound) {
         if let Some(nonce) = bound.ping(self.clock.boottime()) {
             self.lanes[0].with(|state| state.ping(nonce));
