@@ -11,7 +11,7 @@ export default function desk({ user, text }) {
   const input = h("input", { name: "text", type: "search", value: text, required: true, autofocus: true });
   const search = form(
     () => (location.hash = address(DESK, { text: input.value.trim() })),
-    field("Name, player id or receipt", input),
+    field("Name, player id, Steam id or receipt", input),
     h("button", { class: "primary" }, "Search"),
   );
   return [

@@ -117,6 +117,8 @@ pub(crate) fn imported_display_name(typed: &str) -> Option<String> {
         mark_count = if is_combining_mark(*c) { mark_count + 1 } else { 0 };
         mark_count <= MAX_MARKS
     };
+    // No other name holds a tag, and a game's page may rely on that.
+    let typed = typed.replace('<', "‹").replace('>', "›");
     let visible = typed.chars().filter(|c| c.is_whitespace() || !is_hidden(*c));
     let plain: String = visible.nfc().filter(is_kept).collect();
     let name: String = Vec::from_iter(plain.split_whitespace()).join(" ").chars().take(NAME_CHARS).collect();

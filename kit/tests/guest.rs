@@ -46,7 +46,7 @@ impl Guest {
             "after" | "before" => Value::Null,
             "create" | "take_over" | "is_open" | "is_muted" => json!(true),
             "token" => json!(format!("{n:032}.{n:032}.user-{n}")),
-            "provider" | "product" | "label" | "text" => json!("hello"),
+            "provider" | "product" | "label" | "text" | "reason" => json!("hello"),
             "board" => json!(format!("weekly:{n}")),
             "properties" => json!({}),
             "code" | "client_id" | "redirect_uri" => json!("hello"),

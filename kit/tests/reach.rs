@@ -94,7 +94,7 @@ fn clients_have_only_these_routes() {
         "kit.Purchases: catalogue account_token apple google list",
         "kit.Friends: list names online board find request accept remove block unblock",
         "kit.Chat: say say_in_org history org_history conversations org_status mark_read mark_org_read mute \
-         muted mute_org",
+         muted mute_org report",
     ];
     assert_eq!(marked("Own"), own);
 }

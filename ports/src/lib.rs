@@ -7,7 +7,7 @@
 //! - [`peer`]: the port `peer`, for calls between nodes.
 //! - `webtransport`: players' connections over WebTransport, with the feature of that name.
 //!
-//! No module knows a grain's code. `docs/architecture.md` says which may import which.
+//! No module knows a grain's code. `contributing/crates.md` says which may import which.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 

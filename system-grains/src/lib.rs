@@ -10,7 +10,7 @@
 //! - [`data`]: lists, exports, imports, erasure and expiry, for any store.
 //! - [`views`]: computes the views that clients watch.
 //!
-//! No module knows a socket, Raft, or which store it runs on. `docs/architecture.md` says which may import which.
+//! No module knows a socket, Raft, or which store it runs on. `contributing/crates.md` says which may import which.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 

@@ -1,4 +1,4 @@
-//! Delta encoding of JSON values: snapshots, and small patches between them. docs/clients/patches.md has the format.
+//! Delta encoding of JSON values: snapshots, and small patches between them. contributing/patches.md has the format.
 //!
 //! A client that watches a value should receive only what has changed, and the server may diff after every turn. So a
 //! [`Value`] is kept as its snapshot: a canonical binary encoding, with sorted keys and the length of each container in

@@ -5,10 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millet::all::*;
 
-use super::{
-    message::{ChatMessage, Recipient},
-    participant::ChatService,
-};
+use super::message::{ChatMessage, Recipient};
 use crate::{
     KitError,
     keys::{end_if_empty, sharded},
@@ -102,10 +99,7 @@ impl ChatLog {
 
     /// Removes one of this author's messages for all readers. The support desk sends this.
     async fn remove_message(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), PlatformError> {
-        if let Some(ChatMessage { from, to: Recipient::User(user), .. }) = self.remove(ctx, id).await? {
-            ctx.send::<ChatService>(user).forget_message(from, id)?;
-        }
-        Ok(())
+        self.remove(ctx, id).await
     }
 
     /// Erases the log of an org that has ended. No later org has its key.
@@ -121,13 +115,13 @@ impl ChatLog {
     }
 
     /// An org's copy goes with the author's message, because an erasure could not find it afterwards.
-    async fn remove(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<Option<ChatMessage>, PlatformError> {
-        let Some(thread) = self.threads.remove(&id).await? else { return Ok(None) };
+    async fn remove(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), PlatformError> {
+        let Some(thread) = self.threads.remove(&id).await? else { return Ok(()) };
         let removed = self.messages.remove(&(thread.clone(), id)).await?;
-        if thread != ctx.text_key() && removed.as_ref().is_some_and(|it| matches!(it.to, Recipient::Org(_))) {
+        if thread != ctx.text_key() && removed.is_some_and(|it| matches!(it.to, Recipient::Org(_))) {
             ctx.send::<ChatLog>(thread).remove_copies(vec![id])?;
         }
-        Ok(removed)
+        Ok(())
     }
 }
 

@@ -34,3 +34,20 @@ pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), K
     erase_grain::<ChatLogService>(ctx, &Key::text(&user_log(&user.to_string()))?).await?;
     Ok(erase_grain::<ChatService>(ctx, user).await?)
 }
+
+/// Within a transaction: removes the message of a report about `user` for all readers. The report keeps its copy.
+pub(crate) async fn remove_reported(
+    ctx: &Ctx<impl Grain>,
+    report: u64,
+    user: &Key,
+) -> CallResult<(), KitError> {
+    let ChatMessage { id, from, to, .. } = open_reports(ctx).mark_removed(report, user.to_string()).await?;
+    ctx.send::<ChatLogService>(user_log(&from)).remove_message(id)?;
+    match to {
+        // It is empty after the receiver's erasure.
+        Recipient::User(receiver) if !receiver.is_empty() => {
+            Ok(ctx.send::<ChatService>(receiver).forget_message(from, id)?)
+        }
+        Recipient::User(_) | Recipient::Org(_) => Ok(()),
+    }
+}

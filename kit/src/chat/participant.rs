@@ -277,7 +277,7 @@ impl Chat {
         Ok(())
     }
 
-    /// Takes a message that support has removed off the unread ones. Its log sends this.
+    /// Takes a message that support has removed off the unread ones.
     async fn forget_message(&mut self, user: String, id: u64) {
         if let Some(row) = self.conversations.get_mut(&user) {
             row.unread_ids.retain(|unread| *unread != id);

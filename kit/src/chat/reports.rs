@@ -4,10 +4,7 @@
 use millet::all::*;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    log::{ChatLogService, user_log},
-    message::ChatMessage,
-};
+use super::message::ChatMessage;
 use crate::{Code, KitError, clock::now_ms};
 
 const REPORTS: u64 = 0;
@@ -88,15 +85,14 @@ impl Reports {
         Ok(rows.into_iter().map(|(_, report)| report).collect())
     }
 
-    /// Sends the removal of the reported message. The report keeps its copy.
+    /// Notes that the reported message is removed from the chat, and returns it.
     #[transaction(join)]
-    async fn remove_message(&mut self, ctx: &Ctx<Self>, id: u64, user: String) -> CallResult<(), KitError> {
+    async fn mark_removed(&mut self, id: u64, user: String) -> CallResult<ChatMessage, KitError> {
         let report = self.about(id, &user).await?;
-        let message_id =
-            report.message_id.ok_or_else(|| Code::Invalid.error("this report names no message"))?;
-        ctx.send::<ChatLogService>(user_log(&user)).remove_message(message_id)?;
+        let message = report.message_id.and(report.messages.first().cloned());
+        let message = message.ok_or_else(|| Code::Invalid.error("this report names no message"))?;
         self.open.insert(id, PlayerReport { is_removed: true, ..report }).await?;
-        Ok(())
+        Ok(message)
     }
 
     /// Deletes a report with its evidence.

@@ -288,9 +288,7 @@ impl Gm {
             (Act::AllowSandbox { seconds, count }, _) => {
                 purchases::allow_sandbox(ctx, user.clone(), seconds, count).await?;
             }
-            (Act::RemoveMessage { report }, Some(user)) => {
-                chat::open_reports(ctx).remove_message(report, user.to_string()).await?;
-            }
+            (Act::RemoveMessage { report }, Some(user)) => chat::remove_reported(ctx, report, &user).await?,
             (Act::CloseReport { report }, Some(user)) => {
                 chat::open_reports(ctx).close(report, user.to_string()).await?
             }

@@ -1,14 +1,9 @@
 //! What the game's hook is told when a purchase changes a wallet.
 
-use std::sync::Arc;
-
-use millet::all::*;
 use serde::{Deserialize, Serialize};
 
-use super::{purchase::Purchase, receipts::Receipt};
+use super::purchase::Purchase;
 use crate::wallet::Amounts;
-
-pub(super) type OnChange = Arc<dyn Fn(&Ctx<Receipt>, &Change) -> Result<(), PlatformError> + Send + Sync>;
 
 /// One entry that a purchase has made in a wallet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

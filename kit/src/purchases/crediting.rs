@@ -4,14 +4,12 @@
 use millet::all::*;
 
 use super::{
-    buyer::Purchases,
     google::{LookUp, PlayPurchase, PlayState},
     permits::{PERMITS, SandboxPermits},
     play_tokens::{PlayToken, further_receipt},
-    purchase::{Confirmation, Credited, GOOGLE, Objection, Order, Purchase, REDEEM, Sale, hashed},
-    receipts::{USED, credited_in, receipt_of, record_refund, replayed},
+    purchase::{Confirmation, Credited, GOOGLE, Notice, Objection, Order, Purchase, REDEEM, Sale, hashed},
+    receipts::{USED, credited_in, receipt_of, replayed},
     redeemed::require_import,
-    refunds::Notice,
     refusals::{refuse, withdraw},
     shop::Shop,
     voided::ensure_polling,
@@ -27,7 +25,7 @@ pub(super) struct Accepted {
     pub was_known: bool,
 }
 
-pub(super) async fn credit(ctx: &Ctx<Purchases>, mut sale: Sale) -> CallResult<Accepted, KitError> {
+pub(super) async fn credit(ctx: &Ctx<impl Grain>, mut sale: Sale) -> CallResult<Accepted, KitError> {
     let user = ctx.text_key();
     if let Some(objection) = sale.objection.take() {
         return Err(refuse(ctx, Some(user), &sale, objection, None).into());
@@ -59,7 +57,7 @@ pub(super) async fn credit(ctx: &Ctx<Purchases>, mut sale: Sale) -> CallResult<A
 
 /// Asks Google Play about a token, credits all of its products, and answers for `product`.
 pub(super) async fn credit_token(
-    ctx: &Ctx<Purchases>,
+    ctx: &Ctx<impl Grain>,
     product: &str,
     token: &str,
 ) -> CallResult<Accepted, KitError> {
@@ -107,7 +105,22 @@ pub(super) async fn credit_token(
     answers.swap_remove(0)
 }
 
-async fn look_up(ctx: &Ctx<Purchases>, product: &str, token: &str) -> CallResult<PlayPurchase, KitError> {
+/// Records a refund that Apple has signed. A sandbox's cost nothing, so those that cannot matter are not stored.
+pub(super) async fn record_refund(
+    ctx: &Ctx<impl Grain>,
+    sale: &Sale,
+    notice: Notice,
+) -> CallResult<(), KitError> {
+    let matters = !sale.is_sandbox
+        || ctx.resource::<Shop>()?.takes_any_sandbox()
+        || credited_in(ctx, &sale.shop, &sale.receipt).await?.is_some();
+    if matters {
+        receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await?;
+    }
+    Ok(())
+}
+
+async fn look_up(ctx: &Ctx<impl Grain>, product: &str, token: &str) -> CallResult<PlayPurchase, KitError> {
     let refused = |cause, error| {
         let sale = Sale { shop: GOOGLE.to_owned(), product: product.to_owned(), ..Sale::default() };
         refuse(ctx, Some(ctx.text_key()), &sale, Objection { cause, error }, None)
@@ -127,7 +140,7 @@ async fn look_up(ctx: &Ctx<Purchases>, product: &str, token: &str) -> CallResult
     Err(error.into())
 }
 
-async fn claim(ctx: &Ctx<Purchases>, sale: &Sale) -> CallResult<Credited, KitError> {
+async fn claim(ctx: &Ctx<impl Grain>, sale: &Sale) -> CallResult<Credited, KitError> {
     let (shop, user) = (ctx.resource::<Shop>()?, ctx.text_key());
     let order = shop
         .order(sale, user)
@@ -147,7 +160,7 @@ async fn claim(ctx: &Ctx<Purchases>, sale: &Sale) -> CallResult<Credited, KitErr
 }
 
 /// The receipt is credited, but not to its sender.
-async fn restore(ctx: &Ctx<Purchases>, sale: &Sale, known: &Purchase) -> CallResult<Credited, KitError> {
+async fn restore(ctx: &Ctx<impl Grain>, sale: &Sale, known: &Purchase) -> CallResult<Credited, KitError> {
     let (may_move, user) = (ctx.resource::<Shop>()?.moves_on_restore, ctx.text_key());
     if sale.is_permanent && (may_move || known.user.is_none()) {
         let receipt = receipt_of(ctx, &sale.receipt);

@@ -47,6 +47,7 @@ const ERASED: usize = 64;
 pub(crate) fn install(node: NodeBuilder, shop: Shop, has_accounts: bool, tokens: &[&str]) -> NodeBuilder {
     let node = node
         .reminders()
+        .resource(shop.for_receipts())
         .resource(shop)
         .resource(seller::HasAccounts(has_accounts))
         .resource(OnRedeem(redeemed::register))

@@ -11,9 +11,8 @@ use millet::all::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    purchase::{GOOGLE, hashed},
+    purchase::{GOOGLE, Notice, hashed},
     receipts::{Receipt, credited_in},
-    refunds::Notice,
 };
 use crate::{KitError, keys::sharded};
 

@@ -3,7 +3,6 @@
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use super::refunds::Notice;
 use crate::{Code, Goods, KitError, error::check_size, wallet::RECEIPT_BYTES};
 
 pub(super) const APPLE: &str = "apple";
@@ -70,6 +69,20 @@ pub(super) struct Sale {
     pub refund: Option<Notice>,
     /// Why it can never be credited.
     pub objection: Option<Objection>,
+}
+
+/// Apple counts thousandths of a percent.
+pub(super) const WHOLE_SHARE: u64 = 100_000;
+
+/// One notice of a shop about a refund.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub enum Notice {
+    /// Everything is refunded, for good.
+    Whole,
+    /// So much of [`WHOLE_SHARE`] is refunded in all. The latest notice holds, and 0 cancels a refund.
+    Share { at_ms: u64, share: u64 },
+    /// So many more units are refunded.
+    Units { at_ms: u64, count: u64 },
 }
 
 /// Why a genuine purchase is refused.

@@ -6,17 +6,21 @@
 //! A purchase can move to another account. Only what the last owner still holds of it moves, and never more than moved the
 //! time before. So restoring makes no goods, and is no way to pass earned ones on. A refund takes all from the last owner.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use millet::{all::*, reminders::Schedule};
 use serde::{Deserialize, Serialize};
 
 use super::{
     change::{Cause, Change},
+    google::GooglePlay,
     history::PurchaseHistory,
-    purchase::{Confirmation, Credited, GOOGLE, Order, Purchase, REDEEM, Sale, hashed},
-    refunds::{Notice, Refunds},
-    shop::Shop,
+    purchase::{Confirmation, Credited, GOOGLE, Notice, Order, Purchase, REDEEM, hashed},
+    refunds::Refunds,
 };
 use crate::{
     Code, Goods, KitError,
@@ -33,7 +37,17 @@ const CONFIRM_WITHIN_MS: u64 = 4 * 24 * 60 * 60 * 1000;
 
 pub(super) const USED: &str = "another account has used this receipt";
 
-/// The grain `kit.Receipt/HASH`, in which [`Shop::on_change`] runs. It is not for games to call.
+pub(super) type OnChange = Arc<dyn Fn(&Ctx<Receipt>, &Change) -> Result<(), PlatformError> + Send + Sync>;
+
+/// The resource with what receipts need of the game's shop.
+pub(super) struct ReceiptSettings {
+    /// The ids of the permanent products.
+    pub permanent: BTreeSet<String>,
+    pub google: Result<GooglePlay, KitError>,
+    pub on_change: Option<OnChange>,
+}
+
+/// The grain `kit.Receipt/HASH`, in which [`Shop::on_change`](super::Shop::on_change) runs. It is not for games to call.
 // The maps are by shop.
 #[derive(Grain)]
 #[grain(options = sharded().idle_after(IDLE))]
@@ -66,21 +80,6 @@ pub(super) async fn credited_in(
     id: &str,
 ) -> CallResult<Option<Purchase>, KitError> {
     Ok(receipt_of(ctx, id).list().await?.into_iter().find(|purchase| purchase.shop == shop))
-}
-
-/// Records a refund that Apple has signed. A sandbox's cost nothing, so those that cannot matter are not stored.
-pub(super) async fn record_refund(
-    ctx: &Ctx<impl Grain>,
-    sale: &Sale,
-    notice: Notice,
-) -> CallResult<(), KitError> {
-    let matters = !sale.is_sandbox
-        || ctx.resource::<Shop>()?.takes_any_sandbox()
-        || credited_in(ctx, &sale.shop, &sale.receipt).await?.is_some();
-    if matters {
-        receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await?;
-    }
-    Ok(())
 }
 
 /// The answer to a user who hands in a receipt that is credited already.
@@ -189,9 +188,8 @@ impl Receipt {
     async fn forget_user(&mut self, ctx: &Ctx<Self>, shop: String) -> CallResult<(), KitError> {
         let Some(purchase) = self.purchases.get(&shop).cloned() else { return Ok(()) };
         let Some(user) = &purchase.user else { return Ok(()) };
-        let is_listed =
-            ctx.resource::<Shop>()?.products.get(&purchase.product).is_some_and(|it| !it.is_consumable);
-        if is_listed || self.movable.contains_key(&shop) {
+        let is_permanent = ctx.resource::<ReceiptSettings>()?.permanent.contains(&purchase.product);
+        if is_permanent || self.movable.contains_key(&shop) {
             // Two purchases must not both count the same goods as left. The hook would write for an erased user.
             let left = self.keep_movable(ctx, &purchase).await?;
             if !left.is_empty() {
@@ -212,7 +210,7 @@ impl Receipt {
     async fn confirm(&mut self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {
         let Some(Unconfirmed { confirmation, until_ms }) = (*self.unconfirmed).clone() else { return Ok(()) };
         if now_ms(ctx) < until_ms {
-            if !ctx.resource::<Shop>()?.google_play()?.confirm(ctx, &confirmation).await? {
+            if !ctx.resource::<ReceiptSettings>()?.google.clone()?.confirm(ctx, &confirmation).await? {
                 ctx.send::<Receipt>(ctx.key()).refund(GOOGLE.to_owned(), Notice::Whole)?;
             }
         } else {
@@ -318,7 +316,7 @@ async fn settle(
     amounts: Amounts,
 ) -> CallResult<(), KitError> {
     post(ctx, user, purchase, cause, amounts.clone()).await?;
-    if let Some(hook) = &ctx.resource::<Shop>()?.on_change {
+    if let Some(hook) = &ctx.resource::<ReceiptSettings>()?.on_change {
         hook(ctx, &Change { user: user.to_owned(), cause, amounts, purchase: purchase.clone() })?;
     }
     Ok(())

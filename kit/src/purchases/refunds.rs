@@ -4,22 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::purchase::{MAX_QUANTITY, Purchase};
+use super::purchase::{MAX_QUANTITY, Notice, Purchase, WHOLE_SHARE};
 use crate::{Goods, maps::map_of};
-
-/// Apple counts thousandths of a percent.
-pub(super) const WHOLE_SHARE: u64 = 100_000;
-
-/// One notice of a shop.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub enum Notice {
-    /// Everything is refunded, for good.
-    Whole,
-    /// So much of [`WHOLE_SHARE`] is refunded in all. The latest notice holds, and 0 cancels a refund.
-    Share { at_ms: u64, share: u64 },
-    /// So many more units are refunded.
-    Units { at_ms: u64, count: u64 },
-}
 
 /// All notices about one purchase.
 #[derive(Default, Serialize, Deserialize)]

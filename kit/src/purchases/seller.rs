@@ -4,11 +4,11 @@
 use millet::all::*;
 
 use super::{
+    crediting::record_refund,
     permits::allow_sandbox,
-    purchase::{APPLE, Credited, GOOGLE, Purchase, REDEEM, Sale},
-    receipts::{receipt_of, record_refund},
+    purchase::{APPLE, Credited, GOOGLE, Notice, Purchase, REDEEM, Sale},
+    receipts::receipt_of,
     redeemed::{IMPORT, ReceiptImport, require_import},
-    refunds::Notice,
     refusals::{REFUSALS, RefusedPurchases, refuse},
     shop::Shop,
 };

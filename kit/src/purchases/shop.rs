@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     apple::AppStore,
-    change::{Change, OnChange},
+    change::Change,
     google::GooglePlay,
     purchase::{APPLE, GOOGLE, Objection, Order, Purchase, REDEEM, Sale, account_token},
-    receipts::Receipt,
+    receipts::{OnChange, Receipt, ReceiptSettings},
 };
 use crate::{Code, Goods, KitError, clock::unix_ms};
 
@@ -36,7 +36,7 @@ pub struct Shop {
     checks_account_tokens: bool,
     since_ms: u64,
     pub(super) moves_on_restore: bool,
-    pub(super) on_change: Option<OnChange>,
+    on_change: Option<OnChange>,
 }
 
 /// An entry of the catalogue. Prices are set in the shops.
@@ -141,6 +141,15 @@ impl Shop {
         hook: impl Fn(&Ctx<Receipt>, &Change) -> Result<(), PlatformError> + Send + Sync + 'static,
     ) -> Self {
         Self { on_change: Some(Arc::new(hook)), ..self }
+    }
+
+    pub(super) fn for_receipts(&self) -> ReceiptSettings {
+        let permanent = self.products.iter().filter(|(_, product)| !product.is_consumable);
+        ReceiptSettings {
+            permanent: permanent.map(|(id, _)| id.clone()).collect(),
+            google: self.google_play().cloned(),
+            on_change: self.on_change.clone(),
+        }
     }
 
     pub(super) fn app_store(&self) -> Result<&AppStore, KitError> {

@@ -1,4 +1,4 @@
-// Reads snapshots and patches (docs/clients/patches.md). Values are frozen, and share what has not changed.
+// Reads snapshots and patches (contributing/patches.md). Values are frozen, and share what has not changed.
 
 import { text } from "./wire.js";
 

@@ -5,10 +5,7 @@ mod jws;
 use rustls::pki_types::{CertificateDer, TrustAnchor, pem::PemObject as _};
 use serde::Deserialize;
 
-use super::{
-    purchase::{APPLE, Objection, Sale},
-    refunds::{Notice, WHOLE_SHARE},
-};
+use super::purchase::{APPLE, Notice, Objection, Sale, WHOLE_SHARE};
 use crate::{Code, KitError};
 
 const CONSUMABLE: &str = "Consumable";

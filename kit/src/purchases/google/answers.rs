@@ -2,10 +2,7 @@
 
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use crate::purchases::{
-    purchase::{GOOGLE, Sale},
-    refunds::Notice,
-};
+use crate::purchases::purchase::{GOOGLE, Notice, Sale};
 
 /// What Google Play says of a token.
 pub(crate) enum LookUp {

@@ -7,7 +7,7 @@ namespace Millet.Internal
     using System.Collections.Generic;
     using System.Text;
 
-    /// <summary>Reads snapshots and patches (docs/clients/patches.md). A patched value shares what has not changed.</summary>
+    /// <summary>Reads snapshots and patches (contributing/patches.md). A patched value shares what has not changed.</summary>
     internal sealed class Patch
     {
         private const int MaxBytes = 4 << 20;

@@ -1,6 +1,6 @@
 class_name MilletPatch
 extends RefCounted
-## Reads snapshots and patches (docs/clients/patches.md). Values are read-only, and share what has not changed.
+## Reads snapshots and patches (contributing/patches.md). Values are read-only, and share what has not changed.
 
 enum { SIMPLE, INTEGER, NEGATIVE_INTEGER, DECIMAL, NEGATIVE_DECIMAL, TEXT, LIST, OBJECT, KEEP, REMOVE, INSERT, EDIT }
 
