@@ -51,7 +51,15 @@ fn below_header(
         // The reader's position precedes the empty lines that it has skipped.
         let (line, byte) = row.position().map_or((1, 0), |it| (it.line() as usize, it.byte() as usize));
         let skipped = text[byte..].bytes().take_while(|byte| *byte == b'\n').count();
-        let cells = check_quotes(&row, names.len(), separator).and_then(|()| cells(&names, &row, columns));
+        // Spreadsheets leave out empty cells at a row's end, but they end the row.
+        let is_last = reader.position().byte() as usize >= text.len();
+        let is_cut = is_last && row.len() < names.len() && !text.ends_with(['\n', '\r']);
+        let cells = check_quotes(&row, names.len(), separator).and_then(|()| match is_cut {
+            true => {
+                Err("the file ends within this row; export it again, or end the row with a line break".into())
+            }
+            false => cells(&names, &row, columns),
+        });
         records.push(Record { number: first + line - 1 + skipped, cells });
     }
     Ok(records)

@@ -218,6 +218,8 @@ async fn a_rounded_number_and_each_other_bad_row_is_refused_by_row_and_column() 
 
     let (_, rows, _) = game.import(r#"{"id": 12, "links": {"steam": 76561197960287940}}"#, &[]).await;
     assert!(rows[0]["notes"].to_string().contains("column links.steam: a script may have"), "{rows:?}");
+    let (_, rows, _) = game.import("id,device,name\n13,half-a-device", &[]).await;
+    assert!(rows[0]["notes"].to_string().contains("the file ends within this row"), "{rows:?}");
     // Among 100 true ids, one ends in two zeros.
     let many = String::from_iter((0..100).map(|n| format!("p{n},{}\n", 76_561_197_970_000_000_u64 + n)));
     assert_eq!(game.import(format!("id,steam\n{many}"), &["--dry-run"]).await.0, 0);

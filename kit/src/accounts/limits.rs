@@ -53,7 +53,7 @@ pub(super) fn pass_if_unknown(answer: CallResult<(), KitError>) -> CallResult<()
     }
 }
 
-pub(super) fn is_unknown_method(error: &PlatformError) -> bool {
+pub(crate) fn is_unknown_method(error: &PlatformError) -> bool {
     matches!(error.kind(), ErrorKind::NoSuchMethod { .. })
 }
 

@@ -24,7 +24,7 @@ mod verify;
 pub(crate) use bans::keep_ban;
 pub(crate) use credentials::Credential;
 pub use import::{ImportReport, ImportedUser};
-pub(crate) use limits::{Limits, of_user as limits_of_user};
+pub(crate) use limits::{Limits, is_unknown_method, of_user as limits_of_user};
 pub(crate) use logins::login::{Import, ImportUser};
 pub use logins::{DeviceLogin, Login, LoginRef, LoginService, Refreshed};
 pub(crate) use lookup::is_installed;

@@ -206,6 +206,9 @@ impl Chat {
         other_user(ctx, &user)?;
         check_size("the characters of a reason", reason.chars().count(), 0..=REASON_CHARS)?;
         let messages = evidence(ctx, &user, id).await?;
+        let is_known =
+            !messages.is_empty() || !accounts::is_installed(ctx) || accounts::exists(ctx, &user).await?;
+        Code::NotFound.unless(is_known, "no account has this id")?;
         let name = accounts::display_names(ctx, vec![user.clone()]).await?.remove(&user);
         let report = PlayerReport { user, name, reason, message_id: id, messages, ..PlayerReport::default() };
         open_reports(ctx).file(ctx.text_key().to_owned(), report).await

@@ -7,7 +7,9 @@ use super::{
     google::{LookUp, PlayPurchase, PlayState},
     permits::{PERMITS, SandboxPermits},
     play_tokens::{PlayToken, further_receipt},
-    purchase::{Confirmation, Credited, GOOGLE, Notice, Objection, Order, Purchase, REDEEM, Sale, hashed},
+    purchase::{
+        APPLE, Confirmation, Credited, GOOGLE, Notice, Objection, Order, Purchase, REDEEM, Sale, hashed,
+    },
     receipts::{USED, credited_in, receipt_of, replayed},
     redeemed::require_import,
     refusals::{refuse, withdraw},
@@ -41,6 +43,7 @@ pub(super) async fn credit(ctx: &Ctx<impl Grain>, mut sale: Sale) -> CallResult<
     {
         return Ok(Accepted { credited: replayed(&redeemed, user)?, was_known: true });
     }
+    follow_second_purchase(ctx, &sale).await?;
     let purchases = receipt_of(ctx, &sale.receipt).list().await?;
     let in_shop = |shop: &str| purchases.iter().find(|purchase| purchase.shop == shop);
     let known = in_shop(&sale.shop).or_else(|| in_shop(REDEEM));
@@ -66,9 +69,7 @@ pub(super) async fn credit_token(
     let grain = ctx.get::<PlayToken>(hashed(token));
     if purchase.state == PlayState::Cancelled {
         for receipt in grain.receipts(purchase.order_id).await? {
-            if credited_in(ctx, GOOGLE, &receipt).await?.is_some() {
-                receipt_of(ctx, &receipt).refund(GOOGLE.to_owned(), Notice::Whole).await?;
-            }
+            receipt_of(ctx, &receipt).refund(GOOGLE.to_owned(), Notice::Whole).await?;
         }
         return Err(Code::Conflict.error("this purchase was cancelled").into());
     }
@@ -116,6 +117,20 @@ pub(super) async fn record_refund(
         || credited_in(ctx, &sale.shop, &sale.receipt).await?.is_some();
     if matters {
         receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await?;
+    }
+    Ok(())
+}
+
+/// A permanent product that is bought again after its refund may keep its first transaction's id, and so its receipt. That
+/// cancels the refunds up to its time. A copy from before the refund cancels nothing.
+async fn follow_second_purchase(ctx: &Ctx<impl Grain>, sale: &Sale) -> CallResult<(), KitError> {
+    let Some(at_ms) =
+        sale.bought_ms.filter(|_| sale.shop == APPLE && sale.is_permanent && sale.alias.is_some())
+    else {
+        return Ok(());
+    };
+    if credited_in(ctx, APPLE, &sale.receipt).await?.is_none_or(|known| !known.refunded.is_empty()) {
+        record_refund(ctx, sale, Notice::Share { at_ms, share: 0 }).await?;
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Each user's copies of the purchases. Only a receipt's grain changes them, in its transaction.
 
-use std::time::Duration;
+use std::{ops::Bound, time::Duration};
 
 use millet::all::*;
 
@@ -17,6 +17,9 @@ pub struct PurchaseHistory {
     last_number: Persistent<u64>,
     #[state("purchases", never_restored)]
     purchases: PagedTable<u64, Purchase>,
+    /// The receipts that have moved on, and still name this user for what it has spent.
+    #[state("spent", never_restored)]
+    spent: PagedTable<String, ()>,
 }
 
 #[millet::grain(name = "kit.PurchaseHistory", key = text)]
@@ -40,6 +43,18 @@ impl PurchaseHistory {
     async fn remove(&mut self, number: u64) -> CallResult<(), KitError> {
         self.purchases.remove(&number).await?;
         Ok(())
+    }
+
+    #[transaction(join)]
+    async fn add_spent(&mut self, receipt: String) -> CallResult<(), KitError> {
+        self.spent.insert(receipt, ()).await?;
+        Ok(())
+    }
+
+    /// Those receipts, from the one after `after` on.
+    async fn spent(&self, after: String, limit: usize) -> CallResult<Vec<String>, KitError> {
+        let rows = self.spent.range((Bound::Excluded(after), Bound::Unbounded), limit).await?;
+        Ok(rows.into_iter().map(|(receipt, ())| receipt).collect())
     }
 
     /// The newest purchases below the number `before`.

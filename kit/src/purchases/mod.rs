@@ -19,6 +19,7 @@ mod refunds;
 mod refusals;
 mod seller;
 mod shop;
+mod trail;
 mod voided;
 
 pub use apple::AppStore;
@@ -37,7 +38,7 @@ pub use seller::{CASHIER, Cashier, CashierRef, CashierService};
 pub(crate) use seller::{assign, refund};
 pub use shop::{Product, Shop};
 
-use crate::{KitError, erasure::erase_grain, wallet::OnRedeem};
+use crate::{KitError, accounts, erasure::erase_grain, wallet::OnRedeem};
 
 /// The newest purchases in an export, which is one answer.
 const EXPORTED: usize = 2_000;
@@ -95,5 +96,22 @@ pub(crate) async fn erase(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), K
             receipt_of(ctx, &purchase.receipt).forget_user(purchase.shop).await?;
         }
     }
+    forget_spender(ctx, user).await?;
     Ok(erase_grain::<history::PurchaseHistoryService>(ctx, user).await?)
+}
+
+async fn forget_spender(ctx: &Ctx<impl Grain>, user: &Key) -> CallResult<(), KitError> {
+    let mut after = String::new();
+    loop {
+        let page = match ctx.get::<PurchaseHistory>(user).spent(after, ERASED).await {
+            // During an upgrade, an erasure must not wait for the last node of 0.1.2.
+            Err(CallError::Platform(error)) if accounts::is_unknown_method(&error) => Vec::new(),
+            page => page?,
+        };
+        let Some(last) = page.last() else { return Ok(()) };
+        after = last.clone();
+        for receipt in page {
+            receipt_of(ctx, &receipt).forget_spender(user.to_string()).await?;
+        }
+    }
 }

@@ -55,13 +55,19 @@ impl PlayToken {
         Ok(receipt)
     }
 
-    /// Every receipt that the token may have.
+    /// The receipts that the token may have, unless it was never seen paid.
     async fn receipts(
         &self,
         ctx: &Ctx<Self>,
         order_id: Option<String>,
     ) -> CallResult<BTreeSet<String>, KitError> {
-        self.all_receipts(ctx, order_id).await
+        let mut paid = BTreeSet::new();
+        for receipt in self.all_receipts(ctx, order_id).await? {
+            if self.fixed.is_some() || credited_in(ctx, GOOGLE, &receipt).await?.is_some() {
+                paid.insert(receipt);
+            }
+        }
+        Ok(paid)
     }
 
     /// Passes a refund on to all of them.

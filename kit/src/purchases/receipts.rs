@@ -2,9 +2,6 @@
 //!
 //! Its key is the hash of the receipt's id without the shop, because neither `redeem` nor a person who searches names
 //! one. It is never erased.
-//!
-//! A purchase can move to another account. Only what the last owner still holds of it moves, and never more than moved the
-//! time before. So restoring makes no goods, and is no way to pass earned ones on. A refund takes all from the last owner.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,12 +18,12 @@ use super::{
     history::PurchaseHistory,
     purchase::{Confirmation, Credited, GOOGLE, Notice, Order, Purchase, REDEEM, hashed},
     refunds::Refunds,
+    trail::Trail,
 };
 use crate::{
     Code, Goods, KitError,
     clock::now_ms,
     keys::sharded,
-    maps::map_of,
     wallet::{Amounts, Wallet},
 };
 
@@ -57,9 +54,9 @@ pub struct Receipt {
     /// Also those that have come before their purchase.
     #[state("refunds", never_restored)]
     refunds: Persistent<BTreeMap<String, Refunds>>,
-    /// The most that can still move, once a purchase has left an account.
-    #[state("movable", never_restored)]
-    movable: Persistent<BTreeMap<String, Goods>>,
+    /// Only of purchases that have left an account.
+    #[state("trails", never_restored)]
+    trails: Persistent<BTreeMap<String, Trail>>,
     #[state("unconfirmed", secret, never_restored)]
     unconfirmed: Persistent<Option<Unconfirmed>>,
 }
@@ -147,12 +144,23 @@ impl Receipt {
             return Ok(None);
         };
         let new = Purchase { refunded: self.refunded(old), ..old.clone() };
-        let change = Amounts::of(&old.refunded).minus(&Amounts::of(&new.refunded));
-        if let Some(user) = new.user.as_deref().filter(|_| !change.is_empty()) {
+        let mut change = Amounts::of(&old.refunded).minus(&Amounts::of(&new.refunded));
+        if !change.is_empty() {
             let is_loss = change.0.values().any(|amount| *amount < 0);
             let cause = if is_loss { Cause::Refund } else { Cause::RefundReversed };
-            settle(ctx, user, &new, cause, change).await?;
-            ctx.get::<PurchaseHistory>(user).replace(new.clone()).await?;
+            // A look with `get_mut` would store the state of every refunded receipt.
+            let trail = if self.trails.contains_key(&shop) { self.trails.get_mut(&shop) } else { None };
+            let parts = trail.map(|trail| trail.follow(&old.refunded, &new.refunded)).transpose()?;
+            for (spender, part) in parts.unwrap_or_default() {
+                change = change.minus(&loss_of(&part));
+                settle(ctx, &spender, &new, cause, loss_of(&part)).await?;
+            }
+            if let Some(user) = &new.user {
+                if !change.is_empty() {
+                    settle(ctx, user, &new, cause, change).await?;
+                }
+                ctx.get::<PurchaseHistory>(user).replace(new.clone()).await?;
+            }
         }
         self.purchases.insert(shop, new.clone());
         Ok(Some(new))
@@ -189,15 +197,24 @@ impl Receipt {
         let Some(purchase) = self.purchases.get(&shop).cloned() else { return Ok(()) };
         let Some(user) = &purchase.user else { return Ok(()) };
         let is_permanent = ctx.resource::<ReceiptSettings>()?.permanent.contains(&purchase.product);
-        if is_permanent || self.movable.contains_key(&shop) {
+        if is_permanent || self.trails.contains_key(&shop) {
             // Two purchases must not both count the same goods as left. The hook would write for an erased user.
-            let left = self.keep_movable(ctx, &purchase).await?;
+            let held = ctx.get::<Wallet>(user).balance().await?;
+            let (left, _) = self.trail(&purchase).leave(&purchase, Some(&held));
             if !left.is_empty() {
-                post(ctx, user, &purchase, Cause::MovedAway, Amounts::default().minus(&left)).await?;
+                post(ctx, user, &purchase, Cause::MovedAway, loss_of(&left)).await?;
             }
         }
         ctx.get::<PurchaseHistory>(user).remove(purchase.number).await?;
         self.purchases.insert(shop, Purchase { user: None, ..purchase });
+        Ok(())
+    }
+
+    /// For the erasure of an earlier owner.
+    #[idempotent]
+    #[transaction]
+    async fn forget_spender(&mut self, user: String) -> CallResult<(), KitError> {
+        self.trails.values_mut().for_each(|trail| trail.forget_spender(&user));
         Ok(())
     }
 
@@ -255,31 +272,27 @@ impl Receipt {
             return Ok(Credited { purchase: old, is_new: false });
         }
         Code::Conflict.unless(!unrefunded(&old).is_empty(), "this purchase was refunded")?;
-        let left = self.keep_movable(ctx, &old).await?;
-        Code::Conflict.unless(!left.is_empty(), "another account has spent this purchase's goods")?;
-        if let Some(owner) = &old.user {
-            settle(ctx, owner, &old, Cause::MovedAway, Amounts::default().minus(&left)).await?;
-            ctx.get::<PurchaseHistory>(owner).remove(old.number).await?;
-        }
-        let purchase = self.record(ctx, user, Purchase { user: Some(user.to_owned()), ..old }).await?;
-        settle(ctx, user, &purchase, Cause::Restore, left).await?;
-        Ok(Credited { purchase, is_new: true })
-    }
-
-    /// Lowers what can move to what the owner has left, and returns that.
-    async fn keep_movable(&mut self, ctx: &Ctx<Self>, purchase: &Purchase) -> CallResult<Amounts, KitError> {
-        let held = match &purchase.user {
+        let held = match &old.user {
             Some(owner) => Some(ctx.get::<Wallet>(owner).balance().await?),
             None => None,
         };
-        let bounds = [held.as_ref(), self.movable.get(&purchase.shop)];
-        let left = Goods(map_of(purchase.goods.0.iter().map(|(kind, amount)| {
-            let kept = amount.saturating_sub(purchase.refunded.amount(kind));
-            (kind.clone(), bounds.iter().flatten().fold(kept, |left, bound| left.min(bound.amount(kind))))
-        })));
-        let amounts = Amounts::of(&left);
-        self.movable.insert(purchase.shop.clone(), left);
-        Ok(amounts)
+        let (left, spent) = self.trail(&old).leave(&old, held.as_ref());
+        Code::Conflict.unless(!left.is_empty(), "another account has spent this purchase's goods")?;
+        if let Some(owner) = &old.user {
+            settle(ctx, owner, &old, Cause::MovedAway, loss_of(&left)).await?;
+            ctx.get::<PurchaseHistory>(owner).remove(old.number).await?;
+            if !spent.is_empty() {
+                self.trail(&old).add_spender(owner, &spent)?;
+                ctx.get::<PurchaseHistory>(owner).add_spent(old.receipt.clone()).await?;
+            }
+        }
+        let purchase = self.record(ctx, user, Purchase { user: Some(user.to_owned()), ..old }).await?;
+        settle(ctx, user, &purchase, Cause::Restore, Amounts::of(&left)).await?;
+        Ok(Credited { purchase, is_new: true })
+    }
+
+    fn trail(&mut self, purchase: &Purchase) -> &mut Trail {
+        self.trails.entry(purchase.shop.clone()).or_insert_with(|| Trail::of(purchase))
     }
 
     fn refunded(&self, purchase: &Purchase) -> Goods {
@@ -301,6 +314,10 @@ impl Receipt {
 
 fn unknown() -> KitError {
     Code::NotFound.error("this receipt is neither credited nor among this user's refused purchases")
+}
+
+fn loss_of(goods: &Goods) -> Amounts {
+    Amounts::default().minus(&Amounts::of(goods))
 }
 
 fn unrefunded(purchase: &Purchase) -> Amounts {

@@ -77,11 +77,13 @@ async fn a_restore_moves_what_is_left_and_a_refund_follows_it() {
     let revoked = json!({ "productId": "pack", "type": "Non-Consumable", "revocationDate": SIGNED_MS });
     let notice = apple.notification("REFUND", 1, &apple.transaction(1, revoked));
     cluster.get::<CashierService>(CASHIER).apple_notification(notice).await.unwrap();
-    assert_eq!([gold_of(&cluster, "old").await, gold_of(&cluster, "new").await], [0, 470]);
+    assert_eq!([gold_of(&cluster, "old").await, gold_of(&cluster, "new").await], [0, 500]);
+    assert_eq!(wallet("old").debt().await, Ok(gold(30)), "what an account has spent stays its debt");
     assert_eq!(code(old.apple(pack(&apple, 4, 1)).await), Code::Conflict);
     let (moved, restored) = ((Cause::MovedAway, -70), (Cause::Restore, 70));
-    expect_changes(&cluster, "old", &[(Cause::Purchase, 100), moved, restored, moved]).await;
-    expect_changes(&cluster, "new", &[restored, moved, restored, (Cause::Refund, -100)]).await;
+    expect_changes(&cluster, "old", &[(Cause::Purchase, 100), moved, restored, moved, (Cause::Refund, -30)])
+        .await;
+    expect_changes(&cluster, "new", &[restored, moved, restored, (Cause::Refund, -70)]).await;
 
     let consumable = apple.transaction(9, json!({}));
     old.apple(consumable.clone()).await.unwrap();
@@ -107,6 +109,47 @@ async fn after_an_erasure_the_next_sender_gets_what_was_left() {
     let goods = cluster.get::<WalletService>(key("new")).balance().await;
     assert_eq!(goods, Ok(Goods::from([("gold", 80), ("no_ads", 1)])));
     assert_eq!(code(buyer(&cluster, "eve").apple(pack(&apple, 5, 2)).await), Code::Conflict);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_owners_erasure_leaves_no_id_and_no_wallet() {
+    let apple = Signer::genuine();
+    let cluster = open(with_pack(apple.shop()).move_on_restore()).await;
+    buyer(&cluster, "spender").apple(pack(&apple, 1, 1)).await.unwrap();
+    cluster.get::<WalletService>(key("spender")).debit(gold(99)).await.unwrap();
+    buyer(&cluster, "new").apple(pack(&apple, 2, 1)).await.unwrap();
+    let is_named = async || crate::guest::stored_text(&cluster, "kit.Receipt").await.contains("spender");
+    assert!(is_named().await);
+    erase(&cluster, "spender").await;
+    assert!(!is_named().await);
+    cluster.get::<CashierService>(CASHIER).refund("apple".into(), "1".into()).await.unwrap();
+    assert_eq!(cluster.get::<WalletService>(key("spender")).ledger(None).await, Ok(vec![]));
+    assert_eq!(cluster.get::<WalletService>(key("new")).debt().await, Ok(gold(99)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_product_that_is_bought_again_after_its_refund_is_credited_again() {
+    let apple = Signer::genuine();
+    let cluster = open(with_pack(apple.shop())).await;
+    let (ada, cashier) = (buyer(&cluster, "ada"), cluster.get::<CashierService>(CASHIER));
+    let signed = |id, later_ms: u64, revoked_ms: Option<u64>| {
+        let fields = json!({
+            "productId": "pack", "type": "Non-Consumable", "originalTransactionId": "1",
+            "purchaseDate": SIGNED_MS + later_ms, "revocationDate": revoked_ms.map(|ms| SIGNED_MS + ms),
+        });
+        apple.transaction(id, fields)
+    };
+    let gold_after = async |transaction| {
+        drop(ada.apple(transaction).await);
+        gold_of(&cluster, "ada").await
+    };
+    assert_eq!(gold_after(signed(1, 0, None)).await, 100);
+    cashier.apple_notification(apple.notification("REFUND", 10, &signed(1, 0, Some(10)))).await.unwrap();
+    assert_eq!(gold_after(signed(2, 5, None)).await, 0, "a restore from before the refund");
+    assert_eq!(gold_after(signed(3, 20, None)).await, 100);
+    assert_eq!(gold_after(signed(1, 0, Some(10))).await, 100);
+    assert_eq!(gold_after(signed(3, 20, Some(30))).await, 0);
+    assert_eq!(gold_after(signed(3, 20, None)).await, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -98,6 +98,14 @@ async fn support_credits_what_is_too_old_and_google_is_told() {
     cluster.get::<DeskService>(DESK).submit("a".into(), "ada".into(), "7".into(), order).await.unwrap();
     assert_eq!(gold_of(&cluster, "ada").await, 100);
     play.until_set("gold_100/tokens/t1", "consumptionState").await;
+
+    for state in [0, 1] {
+        play.sell("gold_100", "t2", json!({ "purchaseState": state }));
+        assert_eq!(code(buyer(&cluster, "ada").google("gold_100".into(), "t2".into()).await), Code::Conflict);
+    }
+    let order = Order::Assign { shop: "google".into(), receipt: refused(&cluster, "too_old").await.receipt };
+    let answer = cluster.get::<DeskService>(DESK).submit("b".into(), "ada".into(), "7".into(), order).await;
+    assert_eq!(code(answer), Code::Conflict, "it is cancelled by now");
 }
 
 #[tokio::test(start_paused = true)]

@@ -30,7 +30,6 @@ struct Transaction {
     #[serde(rename = "type")]
     kind: String,
     purchase_date: u64,
-    signed_date: u64,
     quantity: Option<u64>,
     in_app_ownership_type: Option<String>,
     app_account_token: Option<String>,
@@ -77,7 +76,7 @@ impl AppStore {
 
     pub(super) fn sale(&self, signed: &str) -> Result<Sale, KitError> {
         let transaction: Transaction = jws::verify(signed, &self.roots)?;
-        let refund = transaction.revocation_date.map(|_| transaction.refund(transaction.signed_date));
+        let refund = transaction.revocation_date.map(|at_ms| transaction.refund(at_ms));
         Ok(Sale { refund, ..self.read(transaction) })
     }
 
