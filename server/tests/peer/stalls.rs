@@ -1,16 +1,26 @@
 //! A firewall forgets the connections for calls, while the control lane lives.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use millet::core::ErrorKind;
+use millet::{
+    core::ErrorKind,
+    world::{OsNet, Placed, World},
+};
 use millet_directory::{PeerId, Peers as _};
+use millet_proto::addresses::AddressBook;
 use millet_testkit::until_some;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
 };
 
-use super::{LIMIT, kind, node::node};
+use super::{
+    LIMIT, kind,
+    node::{node, node_in},
+};
 
 /// Passes connections on to `to`. After a change of `forgets`, the call lanes that are open stay so, and carry nothing.
 async fn firewall(listener: TcpListener, to: String, forgets: watch::Sender<()>) {
@@ -30,7 +40,11 @@ async fn firewall(listener: TcpListener, to: String, forgets: watch::Sender<()>)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_call_lanes_are_counted_and_replaced() {
-    let (a, b) = (node(1, |config| config.patience = Duration::from_secs(2)).await, node(2, |_| {}).await);
+    // The address book holds the counters, and a bare network has none.
+    let world =
+        World { net: Arc::new(Placed::new(Arc::new(OsNet), AddressBook::default())), ..World::here() };
+    let a = node_in(world, "test", 1, |config| config.patience = Duration::from_secs(2)).await;
+    let b = node(2, |_| {}).await;
     let (listener, forgets) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), watch::Sender::new(()));
     let peer = PeerId { addr: listener.local_addr().unwrap().to_string(), ..b.peer.clone() };
     tokio::spawn(firewall(listener, b.peer.addr.clone(), forgets.clone()));
