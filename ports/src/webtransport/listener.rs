@@ -101,10 +101,7 @@ impl Listener {
         // Without a refusal, a client would wait for its timeout before it tries elsewhere.
         while endpoint.open_connections() > 0 {
             match timeout(CLOSING_POLL, endpoint.accept()).await {
-                Ok(Some(incoming)) => {
-                    self.gateway.count_refusal(Reason::Leaving);
-                    incoming.refuse();
-                }
+                Ok(Some(incoming)) => self.admit(incoming),
                 Ok(None) => return,
                 Err(_) => {}
             }
@@ -114,6 +111,11 @@ impl Listener {
 
     /// Dropping `incoming` refuses it.
     fn admit(self: &Arc<Self>, incoming: Incoming) {
+        // Checked for each one: a task that wakes late gets a waiting connection before it sees the cancellation.
+        if self.closing.is_cancelled() {
+            self.gateway.count_refusal(Reason::Leaving);
+            return incoming.refuse();
+        }
         let from = incoming.remote_address();
         if self.handshakes.need_proof() && !incoming.remote_address_validated() {
             let _refused = incoming.retry();

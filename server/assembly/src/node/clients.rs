@@ -82,6 +82,10 @@ impl Clients {
         let accepting = async move {
             let mut incoming = Incoming::new(listener);
             while let Some(Some(accepted)) = closing.run_until_cancelled(incoming.next()).await {
+                // A task that wakes late gets a waiting connection before it sees the cancellation.
+                if closing.is_cancelled() {
+                    break;
+                }
                 match accepted.and_then(|accepted| port.count(accepted).moved_here()) {
                     Ok(socket) => {
                         let from = socket.connect_info();
