@@ -16,6 +16,7 @@ pub mod friends;
 pub mod gm;
 mod goods;
 mod install;
+mod jwt;
 mod keys;
 pub mod mail;
 mod maps;

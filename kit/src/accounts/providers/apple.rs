@@ -3,15 +3,14 @@
 
 use std::sync::Arc;
 
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair},
-};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use millet::security::https::{Https, Request, escape};
 use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+use crate::jwt::{self, SigningKey};
 
 pub(super) const ISSUER: &str = "https://appleid.apple.com";
 /// A client secret is signed for each request.
@@ -108,15 +107,12 @@ impl Apple<'_> {
 
     fn client_secret(&self) -> Result<String, AppleError> {
         let now_s = self.now_ms / 1000;
-        let header = json!({ "alg": "ES256", "kid": self.key.key_id });
         let claims = json!({
             "iss": self.key.team_id, "sub": self.client_id, "aud": ISSUER,
             "iat": now_s.saturating_sub(CLOCK_MARGIN_SECONDS), "exp": now_s + SECRET_SECONDS,
         });
-        let signed = [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let signature = self.key.pair.sign(&SystemRandom::new(), signed.as_bytes());
-        let signature = signature.map_err(|_| AppleError::Unavailable("Apple's key cannot sign".into()))?;
-        Ok(format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature)))
+        jwt::sign(SigningKey::Es256(&self.key.pair), json!({ "kid": self.key.key_id }), claims)
+            .map_err(|_| AppleError::Unavailable("Apple's key cannot sign".into()))
     }
 }
 

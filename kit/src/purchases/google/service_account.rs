@@ -5,11 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{RSA_PKCS1_SHA256, RsaKeyPair},
-};
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use aws_lc_rs::signature::RsaKeyPair;
 use millet::{
     all::*,
     security::https::{Https, Request, Response, check_url, escape},
@@ -18,7 +14,11 @@ use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
-use crate::{Code, KitError, clock::now_ms};
+use crate::{
+    Code, KitError,
+    clock::now_ms,
+    jwt::{self, SigningKey},
+};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/androidpublisher";
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -89,18 +89,12 @@ impl ServiceAccount {
     }
 
     fn token_request(&self, now_s: u64) -> Result<Request, PlatformError> {
-        let header = json!({ "alg": "RS256", "typ": "JWT" });
         let claims = json!({
             "iss": self.email, "scope": SCOPE, "aud": self.token_url, "iat": now_s, "exp": now_s + ASSERTION_S,
         });
-        let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let mut signature = vec![0; self.key.public_modulus_len()];
-        // The signature is deterministic, and the library ignores the generator.
-        self.key
-            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature)
+        let assertion = jwt::sign(SigningKey::Rs256(&self.key), json!({ "typ": "JWT" }), claims)
             .map_err(|_| unavailable("the service account's key cannot sign"))?;
-        let signature = URL_SAFE_NO_PAD.encode(signature);
-        let form = format!("grant_type={}&assertion={signed}.{signature}", escape(GRANT_TYPE));
+        let form = format!("grant_type={}&assertion={assertion}", escape(GRANT_TYPE));
         Ok(Request::post(&self.token_url, "application/x-www-form-urlencoded", form))
     }
 }
