@@ -13,7 +13,7 @@ use crate::{
     gm::UserData,
     keys::user_key,
     names::{NamesService, USERS},
-    purchases::{CASHIER, CashierService},
+    purchases::{CASHIER, CashierService, aliased_receipt},
     wallet::WalletService,
 };
 
@@ -58,8 +58,10 @@ pub(super) async fn find(
     if after.is_none() && data.has_purchases {
         let purchases = ctx.get::<CashierService>(CASHIER).find(text.to_owned()).await?;
         matches.extend(purchases.into_iter().filter_map(|purchase| Some((purchase.user?, "receipt"))));
-        let refused = crate::purchases::refused(ctx, Some(text.to_owned()), None).await?.refused;
-        matches.extend(refused.into_iter().filter_map(|row| Some((row.user?, "receipt"))));
+        for id in [Some(text.to_owned()), aliased_receipt(ctx, text).await?].into_iter().flatten() {
+            let refused = crate::purchases::refused(ctx, Some(id), None).await?.refused;
+            matches.extend(refused.into_iter().filter_map(|row| Some((row.user?, "receipt"))));
+        }
     }
     if after.is_none() && data.has_accounts {
         for provider in accounts::providers::names(ctx) {

@@ -314,7 +314,8 @@ pub(crate) fn check_ban(seconds: u64, message: &str) -> Result<(), KitError> {
 async fn refund(ctx: &Ctx<Gm>, user: &Key, shop: String, receipt: &str) -> CallResult<(), KitError> {
     Code::NotFound
         .unless(ctx.resource::<UserData>()?.has_purchases, "there are no purchases; install Kit::shop")?;
-    let buyer = purchases::refund(ctx, shop, receipt).await?.and_then(|purchase| purchase.user);
+    let unknown = || Code::NotFound.error("no purchase has this receipt; check the shop and the id");
+    let buyer = purchases::refund(ctx, shop, receipt).await?.ok_or_else(unknown)?.user;
     Ok(Code::NotFound.unless(buyer == Some(user.to_string()), "this user has no such purchase")?)
 }
 

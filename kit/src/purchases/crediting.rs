@@ -79,7 +79,7 @@ pub(super) async fn credit_token(
 
     ensure_polling(ctx).await?;
     let products = Vec::from_iter(purchase.lines.iter().map(|line| line.product.clone()));
-    let main = grain.main_receipt(purchase.order_id.clone(), products).await?;
+    let main = grain.main_receipt(token.to_owned(), purchase.order_id.clone(), products).await?;
     let mut answers = Vec::new();
     for line in &purchase.lines {
         let first = credited_in(ctx, GOOGLE, &main).await?;
@@ -106,19 +106,13 @@ pub(super) async fn credit_token(
     answers.swap_remove(0)
 }
 
-/// Records a refund that Apple has signed. A sandbox's cost nothing, so those that cannot matter are not stored.
+/// Records a refund that Apple has signed. A sandbox's is stored too, because support may allow its purchase later.
 pub(super) async fn record_refund(
     ctx: &Ctx<impl Grain>,
     sale: &Sale,
     notice: Notice,
 ) -> CallResult<(), KitError> {
-    let matters = !sale.is_sandbox
-        || ctx.resource::<Shop>()?.takes_any_sandbox()
-        || credited_in(ctx, &sale.shop, &sale.receipt).await?.is_some();
-    if matters {
-        receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await?;
-    }
-    Ok(())
+    receipt_of(ctx, &sale.receipt).refund(sale.shop.clone(), notice).await.map(drop)
 }
 
 /// A permanent product that is bought again after its refund may keep its first transaction's id, and so its receipt. That

@@ -31,6 +31,7 @@ use millet::all::*;
 pub(crate) use permits::{allow_sandbox, check_permit};
 pub use purchase::{Credited, Purchase};
 pub use receipts::Receipt;
+pub(crate) use receipts::aliased_receipt;
 use receipts::receipt_of;
 pub(crate) use refusals::refused;
 pub use refusals::{Refused, RefusedPage};

@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     Code, Goods, KitError,
+    accounts::is_unknown_method,
     clock::now_ms,
     keys::sharded,
     wallet::{Amounts, Wallet},
@@ -59,6 +60,9 @@ pub struct Receipt {
     trails: Persistent<BTreeMap<String, Trail>>,
     #[state("unconfirmed", secret, never_restored)]
     unconfirmed: Persistent<Option<Unconfirmed>>,
+    /// Only for an order id of Google Play that has come late: the receipt that its purchase has got instead.
+    #[state("alias_of", never_restored)]
+    alias_of: Persistent<Option<String>>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -77,6 +81,15 @@ pub(super) async fn credited_in(
     id: &str,
 ) -> CallResult<Option<Purchase>, KitError> {
     Ok(receipt_of(ctx, id).list().await?.into_iter().find(|purchase| purchase.shop == shop))
+}
+
+/// The receipt of the Google Play purchase with this order id, if that is another id.
+pub(crate) async fn aliased_receipt(ctx: &Ctx<impl Grain>, id: &str) -> CallResult<Option<String>, KitError> {
+    match receipt_of(ctx, id).alias_of().await {
+        // Searches go on during an upgrade from 0.1.2.
+        Err(CallError::Platform(error)) if is_unknown_method(&error) => Ok(None),
+        answer => answer,
+    }
 }
 
 /// The answer to a user who hands in a receipt that is credited already.
@@ -136,6 +149,9 @@ impl Receipt {
         shop: String,
         notice: Notice,
     ) -> CallResult<Option<Purchase>, KitError> {
+        if let Some(receipt) = self.aliased().filter(|_| shop == GOOGLE) {
+            return receipt_of(ctx, receipt).refund(shop, notice).await;
+        }
         self.refunds.entry(shop.clone()).or_default().record(notice);
         let Some(old) = self.purchases.get(&shop) else {
             if let Some(Purchase { receipt, .. }) = self.purchases.get(REDEEM) {
@@ -164,6 +180,21 @@ impl Receipt {
         }
         self.purchases.insert(shop, new.clone());
         Ok(Some(new))
+    }
+
+    /// Notes that this order id has come late, and passes on a refund that has named it meanwhile.
+    async fn make_alias(&mut self, ctx: &Ctx<Self>, receipt: String) -> CallResult<(), KitError> {
+        if self.refunds.get(GOOGLE).is_some_and(Refunds::is_whole) {
+            ctx.send::<Receipt>(hashed(&receipt)).refund(GOOGLE.to_owned(), Notice::Whole)?;
+        }
+        *self.alias_of = Some(receipt);
+        Ok(())
+    }
+
+    #[idempotent]
+    #[transaction]
+    async fn alias_of(&self) -> CallResult<Option<String>, KitError> {
+        Ok(self.aliased().map(str::to_owned))
     }
 
     /// Notes that a wallet's `redeem` has credited this receipt. Of several wallets, the first one stays.
@@ -239,6 +270,11 @@ impl Receipt {
 }
 
 impl Receipt {
+    /// A purchase that 0.1.2 has credited under both ids stays two purchases.
+    fn aliased(&self) -> Option<&str> {
+        self.alias_of.as_deref().filter(|_| !self.purchases.contains_key(GOOGLE))
+    }
+
     async fn credit(&mut self, ctx: &Ctx<Self>, order: Order) -> CallResult<Credited, KitError> {
         let Order { mut purchase, objection, confirmation } = order;
         let user = purchase.user.clone().unwrap_or_default();

@@ -30,6 +30,10 @@ impl Refunds {
         }
     }
 
+    pub(super) fn is_whole(&self) -> bool {
+        self.is_whole
+    }
+
     /// The goods to take back, rounded in the user's favour.
     pub(super) fn of(&self, purchase: &Purchase) -> Goods {
         let share = if self.is_whole { WHOLE_SHARE } else { self.share.1 };

@@ -7,7 +7,7 @@ use super::{
     crediting::record_refund,
     permits::allow_sandbox,
     purchase::{APPLE, Credited, GOOGLE, Notice, Purchase, REDEEM, Sale},
-    receipts::receipt_of,
+    receipts::{aliased_receipt, credited_in, receipt_of},
     redeemed::{IMPORT, ReceiptImport, require_import},
     refusals::{REFUSALS, RefusedPurchases, refuse},
     shop::Shop,
@@ -63,7 +63,7 @@ impl Cashier {
     }
 
     /// Takes back all goods of a purchase in any shop, for good. Those that are spent become a debt. It pays no money
-    /// back. `None` if the receipt was not credited; it then never will be.
+    /// back. `None`, with a warning in the log, if the receipt was not credited; it then never will be.
     #[idempotent]
     async fn refund(
         &mut self,
@@ -71,7 +71,11 @@ impl Cashier {
         shop: String,
         receipt: String,
     ) -> CallResult<Option<Purchase>, KitError> {
-        refund(ctx, shop, &receipt).await
+        let purchase = refund(ctx, shop.clone(), &receipt).await?;
+        if purchase.is_none() {
+            tracing::warn!(shop, receipt, "a refund names no credited purchase; check its shop and receipt");
+        }
+        Ok(purchase)
     }
 
     /// Takes an App Store Server Notification of version 2. It acts on `REFUND` and `REFUND_REVERSED`.
@@ -105,9 +109,13 @@ impl Cashier {
         allow_sandbox(ctx, user, seconds, count).await
     }
 
-    /// The purchases with this receipt, one at most for each shop.
+    /// The purchases with this receipt or order id, one at most for each shop.
     async fn find(&self, ctx: &Ctx<Self>, receipt: String) -> CallResult<Vec<Purchase>, KitError> {
-        receipt_of(ctx, &receipt).list().await
+        let mut purchases = receipt_of(ctx, &receipt).list().await?;
+        if let Some(receipt) = aliased_receipt(ctx, &receipt).await? {
+            purchases.extend(credited_in(ctx, GOOGLE, &receipt).await?);
+        }
+        Ok(purchases)
     }
 
     /// Starts the import of the receipts that wallets have redeemed, if it never ran or `again`. True once it has ended.
@@ -141,6 +149,7 @@ pub(crate) async fn assign(
 ) -> CallResult<(), KitError> {
     Code::Invalid.unless(shop != REDEEM, "a wallet's `redeem` has credited this; grant its goods")?;
     check_size("the bytes of a receipt", receipt.len(), 1..=RECEIPT_BYTES)?;
+    let receipt = aliased_receipt(ctx, &receipt).await?.filter(|_| shop == GOOGLE).unwrap_or(receipt);
     let grain = receipt_of(ctx, &receipt);
     let refused = ctx.get::<RefusedPurchases>(REFUSALS).take(user.clone(), shop.clone(), receipt).await?;
     grain.assign(shop, user, refused).await.map(drop)

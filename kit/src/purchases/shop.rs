@@ -166,10 +166,6 @@ impl Shop {
         Code::NotFound.unless(self.own.contains(name), "there is no such shop; use a name given to Shop::own")
     }
 
-    pub(super) fn takes_any_sandbox(&self) -> bool {
-        self.allows_sandbox || !self.testers.is_empty()
-    }
-
     pub(super) fn takes_sandbox_of(&self, user: &str) -> bool {
         self.allows_sandbox || self.testers.contains(user)
     }

@@ -69,6 +69,13 @@ async fn refused(cluster: &Cluster, cause: &str) -> Refused {
     .await
 }
 
+/// Starts to log, and returns what reads the log. The test needs a process of its own.
+fn start_log() -> impl Fn() -> String {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    tracing_subscriber::fmt().with_env_filter("warn").with_writer(file.reopen().unwrap()).init();
+    move || std::fs::read_to_string(file.path()).unwrap()
+}
+
 /// All that purchases have stored.
 async fn stored(cluster: &Cluster) -> String {
     let mut text = String::new();

@@ -55,6 +55,25 @@ async fn a_reviewer_without_a_known_id_buys_within_a_permit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_sandbox_refund_before_its_permit_is_remembered() {
+    let apple = Signer::genuine();
+    let cluster = open(apple.shop()).await;
+    let (ada, cashier) = (buyer(&cluster, "ada"), cluster.get::<CashierService>(CASHIER));
+    let test = |id, ms: Option<u64>| {
+        apple.transaction(id, json!({ "environment": "Sandbox", "revocationDate": ms }))
+    };
+    cashier.apple_notification(apple.notification("REFUND", 1, &test(1, Some(SIGNED_MS)))).await.unwrap();
+    assert_eq!(code(ada.apple(test(2, Some(SIGNED_MS))).await), Code::Conflict);
+
+    cashier.allow_sandbox(None, 60, 5).await.unwrap();
+    for id in [1, 2] {
+        assert_eq!(code(ada.apple(test(id, None)).await), Code::Conflict, "{id}");
+    }
+    ada.apple(test(3, None)).await.unwrap();
+    assert_eq!(gold_of(&cluster, "ada").await, 100);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_studios_mistakes_are_told_from_forgeries_and_reach_the_desk() {
     let (apple, play) = (Signer::genuine(), Play::start());
     let cluster = open(play.sells(apple.shop())).await;
