@@ -70,14 +70,8 @@ impl Method {
         if !self.streams {
             return self.value_to_json(result);
         }
-        let args = |args: Bytes| match &self.types {
-            Types::Protobuf { input, .. } => message_to_json(input, &args),
-            Types::Named(_) => named_to_json(&args),
-        };
-        let page = Page::decode(Bytes::copy_from_slice(result))?.try_map(
-            |item| self.value_to_json(&item),
-            |next| args(next).map_err(|why| self.unreadable(&why)),
-        )?;
+        let page = Page::decode(Bytes::copy_from_slice(result))?
+            .try_map(|item| self.value_to_json(&item), |next| self.next_to_json(&next))?;
         let next = if let Next::Call(args) = &page.next { args.as_str() } else { "null" };
         Ok(format!(
             r#"{{"items":[{}],"next":{next},"done":{}}}"#,
@@ -91,6 +85,15 @@ impl Method {
         let json = match &self.types {
             Types::Protobuf { output, .. } => message_to_json(output, value),
             Types::Named(_) => named_to_json(value),
+        };
+        json.map_err(|why| self.unreadable(&why))
+    }
+
+    /// The same for the arguments of a stream's next page.
+    pub(crate) fn next_to_json(&self, args: &[u8]) -> Result<String, ErrorKind> {
+        let json = match &self.types {
+            Types::Protobuf { input, .. } => message_to_json(input, args),
+            Types::Named(_) => named_to_json(args),
         };
         json.map_err(|why| self.unreadable(&why))
     }

@@ -9,6 +9,7 @@
 mod byte_budget;
 mod callers;
 mod descriptors;
+mod events;
 mod headers;
 mod interfaces;
 mod json;

@@ -2,9 +2,11 @@
 //! (<https://connectrpc.com/docs/protocol>), with the key in the path or in the header `millet-key`.
 //!
 //! `request` rewrites the POST as a gRPC request, and `answer` rewrites the response. Tokens, `outside` marks and
-//! limits are checked behind this layer, so they are the same for both protocols.
+//! limits are checked behind this layer, so they are the same for both protocols. A GET for server-sent events first
+//! becomes such a POST, in `get`.
 
 mod answer;
+mod get;
 mod request;
 
 use std::{
@@ -13,16 +15,21 @@ use std::{
 };
 
 use answer::Failure;
+pub(crate) use answer::error_as_json;
 use futures::{
     FutureExt as _,
     future::{BoxFuture, Either},
 };
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header, request::Parts};
+use http_body_util::Full;
 use tonic::{Code, body::Body};
 use tower::{Layer, Service};
 
 use crate::{
-    api::headers::HOW,
+    api::{
+        events,
+        headers::{Form, HOW},
+    },
     grpc::frame::{awaits_continue, discard},
 };
 
@@ -31,10 +38,19 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(crate) struct Unframed;
 
+/// Marks a request that asks for server-sent events.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WantsEvents {
+    /// A method that is no stream answers as usual.
+    ByPost,
+    /// Only a stream method may run. With `needs_token`, a page that is not listed may have sent the request.
+    ByGet { needs_token: bool },
+}
+
 /// CORS: the request headers that a web page may send.
 const ALLOWED_HEADERS: &str = "authorization, content-type, connect-protocol-version, connect-timeout-ms, millet-key, \
                                millet-key-bin, millet-request-id, traceparent, tracestate, x-user-agent, \
-                               baggage, sentry-trace, idempotency-key";
+                               baggage, sentry-trace, idempotency-key, last-event-id, cache-control";
 /// CORS: the response headers that a web page may read.
 const EXPOSED_HEADERS: &str = "millet-error-kind, millet-error-grain, retry-after";
 /// Seconds for which a browser may cache a preflight response: Chromium's maximum.
@@ -53,10 +69,26 @@ impl PlainPost {
         Self { origins: origins.into() }
     }
 
-    fn allows(&self, origin: &HeaderValue) -> bool {
-        let is_it =
-            |listed: &String| listed == "*" || listed.as_bytes().eq_ignore_ascii_case(origin.as_bytes());
-        self.origins.iter().any(is_it)
+    fn allows(&self, origin: &[u8]) -> bool {
+        self.origins.iter().any(|listed| listed == "*" || listed.as_bytes().eq_ignore_ascii_case(origin))
+    }
+
+    /// Rewrites a GET or POST as a gRPC request. Returns its form, and for a GET the body that takes its own body's place.
+    fn rewrite(&self, head: &mut Parts) -> Result<(Form, Option<Body>), Failure> {
+        if head.method == Method::GET {
+            let needs_token = !head.headers.contains_key(header::ORIGIN)
+                && !self.allows(b"*")
+                && get::may_be_unlisted(head, |origin| self.allows(origin));
+            let args = get::rewrite(head)?;
+            head.headers.remove(header::CONTENT_TYPE);
+            head.extensions.insert(WantsEvents::ByGet { needs_token });
+            return Ok((request::rewrite(head)?, Some(Body::new(Full::new(args)))));
+        }
+        let form = request::rewrite(head)?;
+        if form == Form::Json && accepts_events(&head.headers) {
+            head.extensions.insert(WantsEvents::ByPost);
+        }
+        Ok((form, None))
     }
 }
 
@@ -96,23 +128,30 @@ where
         }
         let (mut head, body) = request.into_parts();
         let origin = head.headers.get(header::ORIGIN).cloned();
-        let page = origin.clone().filter(|origin| self.layer.allows(origin));
+        let page = origin.clone().filter(|origin| self.layer.allows(origin.as_bytes()));
+        let gets_events = head.method == Method::GET && accepts_events(&head.headers);
         let decided = match origin {
             Some(origin) if page.is_none() => Err(unlisted(&origin).into_response()),
             Some(_) if head.method == Method::OPTIONS => Err(preflight()),
-            _ if head.method != Method::POST => Err(only_post(head.version)),
-            _ => request::rewrite(&mut head).map_err(Failure::into_response),
+            _ if head.method != Method::POST && !gets_events => Err(only_post(head.version)),
+            _ => self.layer.rewrite(&mut head).map_err(Failure::into_response),
         };
         let answer = match decided {
-            Ok(form) => {
-                let answered = self.inner.call(Request::from_parts(head, body));
-                async move { Ok(answer::rewrite(answered.await?, form).await) }.boxed()
+            Ok((form, query)) => {
+                let answered = self.inner.call(Request::from_parts(head, query.unwrap_or(body)));
+                async move { Ok(answer::rewrite(answered.await?, form, gets_events).await) }.boxed()
             }
             Err(response) if awaits_continue(&head.headers) => std::future::ready(Ok(response)).boxed(),
             Err(response) => discard(body).map(|()| Ok(response)).boxed(),
         };
         Either::Right(answer.map(|answer| answer.map(|response| with_cors(response, page))).boxed())
     }
+}
+
+/// Whether events are all that the caller accepts. One that also accepts JSON gets a page, as any POST does.
+fn accepts_events(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(header::ACCEPT);
+    accepted.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(events::CONTENT_TYPE.as_bytes()))
 }
 
 fn unlisted(origin: &HeaderValue) -> Failure {
@@ -123,7 +162,9 @@ fn unlisted(origin: &HeaderValue) -> Failure {
 
 /// Refuses an HTTP method other than POST. Closes an HTTP/1.1 connection.
 fn only_post(version: Version) -> Response<Body> {
-    let failure = Failure::early(Code::Unimplemented, format!("only POST calls a grain; {}", HOW));
+    let message =
+        format!("only POST calls a grain; {HOW}, or GET a stream with accept: {}", events::CONTENT_TYPE);
+    let failure = Failure::early(Code::Unimplemented, message);
     let mut response = failure.with_status(StatusCode::METHOD_NOT_ALLOWED).into_response();
     let headers = response.headers_mut();
     headers.insert(header::ALLOW, HeaderValue::from_static("POST"));
@@ -138,7 +179,7 @@ fn preflight() -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     let headers = response.headers_mut();
-    headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, POST"));
     headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
     headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_AGE));
     response

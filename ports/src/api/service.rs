@@ -32,11 +32,13 @@ use tonic::{Code, Status, body::Body};
 use crate::{
     api::{
         byte_budget::{API_BYTES, MEMORY_DIVISOR, Reservation, overloaded},
+        events::{self, Position},
         headers::{Form, HOW, KEY, KEY_BIN},
         interfaces::{CodeOf, Interface, Interfaces, KeyOf, Method, Types},
         json,
+        post::WantsEvents,
         protocol::Protocol,
-        streaming::{Ends, Opened, Streams},
+        streaming::{Ends, Framing, Opened, Streams},
         validate,
     },
     grpc::{
@@ -192,6 +194,7 @@ impl Inner {
         let (interface, method) = self.interfaces.by_path(head.uri.path()).map_err(early)?;
         let token = head.extensions.get::<Authenticated>();
         self.allow(method, token, head.uri.path()).map_err(early)?;
+        let framing = framing(&head, protocol, method).map_err(early)?;
         let target = Target::of(&head.headers, protocol, interface, method).map_err(early)?;
         let chosen = self.interfaces.once.request_id(method.info.id, &head).map_err(early)?;
         let request = chosen.unwrap_or_else(|| RequestId(self.entropy.next_u128()));
@@ -204,15 +207,12 @@ impl Inner {
         let args = method.arguments(message, form).map_err(early)?;
         let target = target.resolve(interface, &args).map_err(early)?;
         let mut call = Call { target, method: method.info.id, args, request, deadline, context };
-        method.callers.identify(token, &mut call);
-        if method.streams && protocol.carries_streams() {
-            let code_of = method.code_of;
-            let opened = Opened { call, method: method.clone(), form, headers: head.headers };
-            return self
-                .streams
-                .open(opened, move |e| failure(e, code_of, protocol, form, false).status)
-                .map_err(early);
+        if let Some(framing) = framing {
+            let (token, method) = (token.cloned(), method.clone());
+            let opened = Opened { call, method, framing, token, headers: head.headers };
+            return self.stream(opened, protocol, form).map_err(early);
         }
+        method.callers.identify(token, &mut call);
 
         // Lets the server drop a cancelled call before its turn runs. After a pause of this process there may be
         // thousands, which their callers may have retried already.
@@ -224,6 +224,30 @@ impl Inner {
         };
         let message = method.answer(outcome, protocol, form, self.clock.boottime() >= deadline)?;
         Ok(protocol.success(message, form))
+    }
+
+    /// Opens a stream. A reader of events goes on where its last event has left it.
+    fn stream(
+        &self,
+        mut opened: Opened,
+        protocol: Protocol,
+        form: Form,
+    ) -> Result<Response<Body>, ErrorKind> {
+        if opened.framing == Framing::Events {
+            match Position::of(&opened.headers) {
+                Position::Start => {}
+                Position::Before(json) => {
+                    opened.call.args = opened.method.arguments(json, form).map_err(|kind| {
+                        let why = format!("last-event-id is no id of this stream; leave it out ({kind})");
+                        ErrorKind::BadArgument { why }
+                    })?;
+                }
+                Position::AfterLast => return Ok(events::only(events::end())),
+                Position::Closed => return Ok(events::no_more()),
+            }
+        }
+        let code_of = opened.method.code_of;
+        self.streams.open(opened, move |e| failure(e, code_of, protocol, form, false))
     }
 
     /// In a secured cluster, refuses a method that is neither marked for outside callers nor open to this token.
@@ -252,6 +276,26 @@ impl Inner {
             );
         }
         Err(ErrorKind::PermissionDenied { method })
+    }
+}
+
+/// How the response carries a stream; `None` if it has one message. Refuses what a GET may not do.
+fn framing(head: &Parts, protocol: Protocol, method: &Method) -> Result<Option<Framing>, ErrorKind> {
+    let name = method.info.name;
+    match head.extensions.get::<WantsEvents>() {
+        Some(WantsEvents::ByGet { needs_token: true })
+            if head.extensions.get::<Authenticated>().is_none() =>
+        {
+            let method =
+                format!("{name} by GET from a site or at a host name that node.api_origins does not list");
+            Err(ErrorKind::PermissionDenied { method })
+        }
+        Some(WantsEvents::ByGet { .. }) if !method.streams => {
+            Err(ErrorKind::BadArgument { why: format!("{name} is no stream, so GET cannot call it; {HOW}") })
+        }
+        _ if !method.streams => Ok(None),
+        Some(WantsEvents::ByGet { .. } | WantsEvents::ByPost) => Ok(Some(Framing::Events)),
+        None => Ok(Form::of(&head.headers).filter(|_| protocol.carries_streams()).map(Framing::Grpc)),
     }
 }
 

@@ -1,5 +1,6 @@
-//! Serves a stream method as a server-streaming gRPC call. The response's body asks the grain for a page when HTTP/2 has
-//! room for it, so a slow caller slows only itself. A cancelled call drops the body, and with it all that it holds.
+//! Serves a stream method as a server-streaming gRPC call, or as server-sent events. The response's body asks the grain
+//! for a page when the connection has room for it, so a slow caller slows only itself. A cancelled call drops the body,
+//! and with it all that it holds.
 
 use std::{
     convert::Infallible,
@@ -11,28 +12,30 @@ use std::{
 
 use bytes::{BufMut as _, Bytes};
 use futures::{
-    FutureExt as _, StreamExt as _,
+    FutureExt as _, Stream, StreamExt as _,
     future::{BoxFuture, Either, Shared, select},
-    stream::unfold,
+    stream::{iter, unfold},
 };
 use http::{HeaderMap, HeaderValue, Response, header::CONTENT_TYPE};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use millet_codec::stream::{Page, Reader};
+use millet_codec::stream::{Next, Page, Reader};
 use millet_core::{
     AppError, Call, CallError, Caller, Clock, ErrorKind, PlatformError, RequestId, limits, world::Entropy,
 };
-use millet_proto::status::fit;
+use millet_proto::status::{Told, fit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Status, body::Body};
 
 use crate::{
     api::{
         byte_budget::{API_BYTES, SMALL_BYTES, overloaded},
+        events,
         headers::Form,
         interfaces::Method,
+        post::error_as_json,
     },
-    grpc::timeout,
+    grpc::{Authenticated, timeout},
 };
 
 /// The most open streams on one API listener; more are `Overloaded`.
@@ -59,8 +62,18 @@ pub(crate) struct Ends {
 pub(crate) struct Opened {
     pub(crate) call: Call,
     pub(crate) method: Method,
-    pub(crate) form: Form,
+    pub(crate) framing: Framing,
+    pub(crate) token: Option<Authenticated>,
     pub(crate) headers: HeaderMap,
+}
+
+/// How a response carries a stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Framing {
+    /// A gRPC message for each item.
+    Grpc(Form),
+    /// A server-sent event for each page.
+    Events,
 }
 
 type Error = CallError<AppError>;
@@ -75,32 +88,33 @@ impl Streams {
         Arc::new(Self { caller, clock, entropy, places, bytes, ends: OnceLock::new() })
     }
 
-    /// The response. `status` words the error that ends it.
+    /// The response. `tell` words the error that ends it.
     pub(crate) fn open(
         self: &Arc<Self>,
         mut opened: Opened,
-        status: impl Fn(Error) -> Status + Send + 'static,
+        tell: impl Fn(Error) -> Told + Send + 'static,
     ) -> Result<Response<Body>, ErrorKind> {
         let place = self.places.clone().try_acquire_owned().map_err(|_| overloaded("open streams"))?;
         let cut_off = self.cut_off(timeout::of_stream(&opened.headers)?);
-        let (args, form) = (self.counted(std::mem::take(&mut opened.call.args))?, opened.form);
+        let (args, framing) = (self.counted(std::mem::take(&mut opened.call.args))?, opened.framing);
         let (streams, opened) = (self.clone(), Arc::new(opened));
         let reader = Reader::encoded(args, move |args| streams.clone().page(opened.clone(), args));
-        let frames = unfold(Some((reader, cut_off, status, place)), |open| async move {
-            let (mut reader, mut cut_off, status, place) = open?;
-            let next = match select(&mut cut_off, pin!(reader.next())).await {
+        let frames = unfold(Some((reader, cut_off, tell, place)), move |open| async move {
+            let (mut reader, mut cut_off, tell, place) = open?;
+            let next = match select(&mut cut_off, pin!(framing.next_of(&mut reader))).await {
+                Either::Left((ErrorKind::Unavailable { .. }, _)) if framing == Framing::Events => {
+                    return Some((Frame::data(events::LEAVING), None));
+                }
                 Either::Left((kind, _)) => Some(Err(CallError::Platform(kind.into()))),
                 Either::Right((next, _)) => next,
             };
             Some(match next {
-                Some(Ok(messages)) => (Frame::data(messages), Some((reader, cut_off, status, place))),
-                Some(Err(error)) => (trailers(&status(error)), None),
-                None => (trailers(&Status::ok("")), None),
+                Some(Ok(bytes)) => (Frame::data(bytes), Some((reader, cut_off, tell, place))),
+                Some(Err(error)) => (framing.last(Some(tell(error))), None),
+                None => (framing.last(None), None),
             })
         });
-        let mut response = Response::new(Body::new(StreamBody::new(frames.fuse().map(Ok::<_, Infallible>))));
-        response.headers_mut().insert(CONTENT_TYPE, form.content_type());
-        Ok(response)
+        Ok(framing.response(frames.fuse()))
     }
 
     /// Resolves when the listener closes, or when the caller's own time is over.
@@ -120,24 +134,21 @@ impl Streams {
         let deadline = self.clock.boottime().after(limits::DEFAULT_DEADLINE);
         // The ids of a turn's own calls follow from this one, so pages must not share it.
         let request = RequestId(self.entropy.next_u128());
-        let page = self.caller.call(Call { args, request, deadline, ..opened.call.clone() }).await?;
-        Ok(self.framed(&opened, page).map_err(PlatformError::new)?)
+        let mut call = Call { args: args.clone(), request, deadline, ..opened.call.clone() };
+        opened.method.callers.identify(opened.token.as_ref(), &mut call);
+        let page = self.caller.call(call).await?;
+        Ok(self.framed(&opened, &args, page).map_err(PlatformError::new)?)
     }
 
-    /// Joins a page's items into one: their gRPC messages.
-    fn framed(&self, opened: &Opened, page: Bytes) -> Result<Page<Bytes, Bytes>, ErrorKind> {
-        let (mut page, mut messages) = (Page::decode(page)?, Vec::new());
-        for item in std::mem::take(&mut page.items) {
-            let item = match opened.form {
-                Form::Binary => item,
-                Form::Json => opened.method.value_to_json(&item)?.into(),
-            };
-            messages.put_u8(0);
-            messages.put_u32(item.len() as u32);
-            messages.put(item);
-        }
-        page.items.extend((!messages.is_empty()).then(|| Bytes::from(messages.into_boxed_slice())));
-        page.try_map(|messages| self.counted(messages), |args| self.counted(args))
+    /// Joins the items of the page for `args` into one: the bytes to send.
+    fn framed(&self, opened: &Opened, args: &[u8], page: Bytes) -> Result<Page<Bytes, Bytes>, ErrorKind> {
+        let mut page = Page::decode(page)?;
+        let items = std::mem::take(&mut page.items);
+        page.items.extend(match opened.framing {
+            Framing::Grpc(form) => messages(&opened.method, form, items)?,
+            Framing::Events => event(&opened.method, args, &items, &page.next)?,
+        });
+        page.try_map(|bytes| self.counted(bytes), |args| self.counted(args))
     }
 
     /// The same bytes. They count against the budget until their last user, such as the connection, drops them.
@@ -150,6 +161,74 @@ impl Streams {
         let _permit = permit.map_err(|_| overloaded("bytes of pages that readers have not taken"))?;
         Ok(Bytes::from_owner(Counted { bytes, _permit }))
     }
+}
+
+impl Framing {
+    /// The reader's next bytes. While events wait for them, a comment keeps the connection in use.
+    async fn next_of(self, reader: &mut Reader<Bytes, AppError>) -> Option<Result<Bytes, Error>> {
+        match self {
+            Self::Grpc(_) => reader.next().await,
+            Self::Events => tokio::time::timeout(events::KEEP_ALIVE, reader.next())
+                .await
+                .unwrap_or(Some(Ok(events::ALIVE))),
+        }
+    }
+
+    /// The frame that ends a stream, with or without an error.
+    fn last(self, error: Option<Told>) -> Frame<Bytes> {
+        match (self, error) {
+            (Self::Grpc(_), Some(told)) => trailers(&told.status),
+            (Self::Grpc(_), None) => trailers(&Status::ok("")),
+            (Self::Events, Some(told)) => Frame::data(events::failure(&error_as_json(told))),
+            (Self::Events, None) => Frame::data(events::end()),
+        }
+    }
+
+    fn response(self, frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Response<Body> {
+        match self {
+            Self::Grpc(form) => {
+                let mut response = Response::new(Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>))));
+                response.headers_mut().insert(CONTENT_TYPE, form.content_type());
+                response
+            }
+            Self::Events => events::response(iter([Frame::data(events::START)]).chain(frames)),
+        }
+    }
+}
+
+/// The gRPC messages of these items, if there are any.
+fn messages(method: &Method, form: Form, items: Vec<Bytes>) -> Result<Option<Bytes>, ErrorKind> {
+    let mut messages = Vec::new();
+    for item in items {
+        let item = match form {
+            Form::Binary => item,
+            Form::Json => method.value_to_json(&item)?.into(),
+        };
+        messages.put_u8(0);
+        messages.put_u32(item.len() as u32);
+        messages.put(item);
+    }
+    Ok((!messages.is_empty()).then(|| Bytes::from(messages.into_boxed_slice())))
+}
+
+/// The event of the page for `args`. A page without items has one too if it moves the reader, as "from now" does.
+fn event(
+    method: &Method,
+    args: &[u8],
+    items: &[Bytes],
+    next: &Next<Bytes>,
+) -> Result<Option<Bytes>, ErrorKind> {
+    let next = match next {
+        Next::End => None,
+        Next::Call(next) => Some(&next[..]),
+        Next::Again | Next::Later => Some(args),
+    };
+    if items.is_empty() && next.is_none_or(|next| next == args) {
+        return Ok(None);
+    }
+    let items = items.iter().map(|item| method.value_to_json(item)).collect::<Result<Vec<_>, _>>()?;
+    let next = next.map(|next| method.next_to_json(next)).transpose()?;
+    events::page(&items, next.as_deref()).map(Some)
 }
 
 struct Counted {

@@ -3,6 +3,7 @@
 mod client;
 mod common;
 mod decoders;
+mod events;
 mod grpc;
 mod streams;
 mod values;

@@ -13,7 +13,7 @@ pub trait CallerCtx {
     /// The name and role of the token that has made this call. The name is empty if the token has none.
     /// On a [`ConsolePage`](crate::ConsolePage), the role `support` appears as [`Role::Call`].
     ///
-    /// `None` for calls of grains, clients and the program, in a stream, and without tokens.
+    /// `None` for calls of grains, clients and the program, and without tokens.
     /// Also `None` unless the node that took the call has
     /// [`open_to`](crate::NodeBuilder::open_to) or [`identify_callers`](crate::NodeBuilder::identify_callers) for
     /// it. So give `None` no rights in an `#[outside]` method.

@@ -1,6 +1,7 @@
 //! The clients that people have, against a node of ours: grpcio (Python), grpcurl (Go) and curl. What only Rust's
 //! libraries believe to be gRPC is found here.
 
+mod events;
 mod post;
 
 use std::{
@@ -87,14 +88,18 @@ impl Shop {
     async fn restock(&self, _: &Ctx<Self>) {}
 }
 
-async fn node(dir: &Path, change: impl FnOnce(&mut Config)) -> Node {
+fn config(dir: &Path, change: impl FnOnce(&mut Config)) -> Config {
     let mut config = crate::cluster::steady();
     config.node.data_dir = dir.join("data").display().to_string();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();
     config.node.admin_listen = "127.0.0.1:0".into();
     change(&mut config);
-    let node = Node::builder().config(config).grain::<Ring>().grain::<Shop>().start().await;
+    config
+}
+
+async fn node(dir: &Path, change: impl FnOnce(&mut Config)) -> Node {
+    let node = Node::builder().config(config(dir, change)).grain::<Ring>().grain::<Shop>().start().await;
     node.unwrap_or_else(|e| panic!("{e}"))
 }
 

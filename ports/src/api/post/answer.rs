@@ -1,30 +1,40 @@
 //! Turns a gRPC response into a plain POST's response: the bare result, or an HTTP status and the error as JSON.
+//! Server-sent events pass as they are.
 
 use base64::Engine as _;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
 use millet_core::{AppError, CallError, ErrorKind, Ran};
-use millet_proto::status::{GRAIN, KIND, details_of, from_status, retry_after, to_status};
+use millet_proto::status::{GRAIN, KIND, Told, details_of, from_status, retry_after, to_status};
 use serde_json::{Value, json};
 use tonic::{Code, Status, body::Body};
 
-use crate::api::{headers::Form, json::error_to_json};
+use crate::api::{events, headers::Form, json::error_to_json};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-pub(super) async fn rewrite(answer: Response<Body>, form: Form) -> Response<Body> {
+pub(super) async fn rewrite(answer: Response<Body>, form: Form, gets_events: bool) -> Response<Body> {
+    if answer.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == events::CONTENT_TYPE) {
+        return answer;
+    }
     let (mut head, body) = answer.into_parts();
     if let Some(status) = Status::from_header_map(&head.headers) {
-        let error = head.extensions.remove::<CallError<AppError>>().or_else(|| from_status(&status));
-        let ran = error.as_ref().map_or(Ran::Unknown, CallError::ran);
-        return Failure::new(status, error, ran).into_response();
+        if gets_events && status.code() == Code::ResourceExhausted && retry_after(&status).is_some() {
+            return events::only(events::OVERLOADED);
+        }
+        return Failure::from(Told { status, cut: head.extensions.remove() }).into_response();
     }
     match (body.collect().await.map(|all| all.to_bytes()), form) {
         (Ok(result), Form::Json) => line(&result),
         (Ok(result), Form::Binary) => whole(result, HeaderValue::from_static("application/proto")),
         (Err(status), _) => Failure::new(status, None, Ran::Unknown).into_response(),
     }
+}
+
+/// The error as the body of a failed POST has it.
+pub(crate) fn error_as_json(told: Told) -> Value {
+    Failure::from(told).0.json()
 }
 
 /// A failed call or a refused request.
@@ -45,6 +55,14 @@ impl From<ErrorKind> for Failure {
         let error = CallError::Platform(kind.into());
         let ran = error.ran();
         Self::new(to_status(error.clone(), false), Some(error), ran)
+    }
+}
+
+impl From<Told> for Failure {
+    fn from(Told { status, cut }: Told) -> Self {
+        let error = cut.or_else(|| from_status(&status));
+        let ran = error.as_ref().map_or(Ran::Unknown, CallError::ran);
+        Self::new(status, error, ran)
     }
 }
 

@@ -76,6 +76,6 @@ fn take_timeout(headers: &mut HeaderMap) -> Result<(), Failure> {
     Ok(())
 }
 
-fn bad(why: &str) -> Failure {
+pub(super) fn bad(why: &str) -> Failure {
     ErrorKind::BadArgument { why: why.to_owned() }.into()
 }
