@@ -11,3 +11,4 @@ pub mod inn;
 pub mod places;
 pub mod process;
 pub mod race;
+pub mod tab;

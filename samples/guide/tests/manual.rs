@@ -6,6 +6,8 @@ mod process;
 mod race;
 #[path = "manual/repair.rs"]
 mod repair;
+#[path = "manual/web.rs"]
+mod web;
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

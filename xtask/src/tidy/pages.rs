@@ -42,6 +42,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/tables.md", "samples/guide/src"),
     ("docs/topics.md", "system-grains/tests/topics"),
     ("docs/streams.md", "compat/contracts/tests"),
+    ("docs/web.md", "samples/guide/tests"),
     ("docs/hooks.md", "runtime/commit/tests"),
     ("docs/kit/README.md", "kit/tests"),
     ("docs/kit/rank.md", "kit/tests"),

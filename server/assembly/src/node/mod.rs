@@ -68,7 +68,7 @@ use millet_core::{
 use millet_directory::Directory;
 pub use millet_ports::listen::{Addresses, Signs};
 use millet_ports::peer::Transport;
-use millet_runtime::{Hosted, Many, Routed, Runtime, To};
+use millet_runtime::{Grains, Hosted, Many, Routed, Runtime, To};
 use millet_system_grains::players::{RoomHandle, UserHandle};
 use millet_world::{World, config::Config};
 #[cfg(feature = "cluster")]
@@ -128,6 +128,11 @@ impl Node {
         key: impl IntoKey<S>,
     ) -> <S::Interface as Hosted>::Ref {
         self.runtime.get::<S>(key)
+    }
+
+    /// Makes references as [`Node::get`] does, and is cheap to clone: the state to give a web framework's handlers.
+    pub fn grains(&self) -> Grains {
+        self.runtime.grains()
     }
 
     /// Many grains of a type, for one call to each: as `ctx.many` in a grain.
