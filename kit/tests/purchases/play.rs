@@ -142,9 +142,11 @@ impl Books {
         let (signed, signature) = assertion.rsplit_once('.')?;
         let key = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, KEY.public_key_raw());
         key.verify(signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
-        let claims: Value =
-            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(signed.split_once('.')?.1).ok()?).ok()?;
+        let decode = |part| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(part).ok()?).ok();
+        let (header, claims) = signed.split_once('.')?;
+        let (header, claims) = (decode(header)?, decode(claims)?);
         let is_valid = request.param("grant_type")? == "urn:ietf:params:oauth:grant-type:jwt-bearer"
+            && header == json!({ "alg": "RS256", "typ": "JWT" })
             && claims["iss"] == "game"
             && claims["scope"].as_str()?.ends_with("/auth/androidpublisher")
             && claims["aud"].as_str()?.ends_with("/token")

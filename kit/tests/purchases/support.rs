@@ -13,7 +13,7 @@ use super::{
     app_store::{SIGNED_MS, Signer},
     buyer, erase, open,
     play::Play,
-    refused,
+    refused, start_log,
 };
 use crate::{game::*, guest::stored_text};
 
@@ -104,6 +104,22 @@ async fn the_studios_mistakes_are_told_from_forgeries_and_reach_the_desk() {
     assert_eq!(desk.search("GPA.t1".into(), None).await.unwrap().found[0].user, "ada");
     let counts = desk.refused(None, None).await.unwrap().unwrap().counts;
     assert_eq!(json!(counts), json!({ "setup": 1, "unlisted": 2, "other_app": 1 }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_of_another_app_is_logged_and_a_forged_one_is_not() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
+    let (log, play) = (start_log(), Play::start());
+    let cluster = open(play.shop()).await;
+    let ada = buyer(&cluster, "ada");
+    for (reason, log_count) in [("invalid", 0), ("purchaseTokenDoesNotMatchPackageName", 1)] {
+        play.books().reason = reason;
+        assert_eq!(code(ada.google("gold_100".into(), "t1".into()).await), Code::Forbidden);
+        assert_eq!(log().matches("a genuine purchase is refused").count(), log_count, "{reason}");
+    }
+    assert_eq!(refused(&cluster, "other_app").await.user.as_deref(), Some("ada"));
 }
 
 #[tokio::test(start_paused = true)]
