@@ -51,8 +51,8 @@ impl Faults {
         let watch = Arc::new(Watch::start(cluster, &recorder, dir));
         let prober = Arc::new(Prober::over(ways, PROBE_EVERY));
         until_all_answer(&prober, Instant::now(), READY).await.context("before any fault")?;
-        // These two call the admin port in plaintext.
-        let kinds = Kind::all().filter(|kind| !matches!(kind, Kind::ReplaceMember | Kind::Reshard));
+        // These faults call nodes in plaintext.
+        let kinds = Kind::all().filter(|kind| !kind.is_on_request() && *kind != Kind::ReplaceMember);
         let kinds = kinds.filter(|kind| kind.need(&cluster.equipment).is_ok()).collect();
         let stage =
             Stage { cluster: cluster.clone(), prober, failovers: Arc::default(), recorder, watch, ttl: TTL };
