@@ -30,6 +30,7 @@ pub fn install(node: NodeBuilder, steam: SocketAddr, dir: &Path) -> anyhow::Resu
     let settings = Settings::read(dir)?;
     let shop = Shop::new()
         .product("gem", Product::consumable(Goods::from([("gems", 1)])))
+        .product("crown", Product::permanent(Goods::from([("crown", 1)])))
         .own("web")
         .move_on_restore()
         .apple(AppStore::new(APP, &settings.apple_root)?)
@@ -85,6 +86,22 @@ impl Broker {
     #[outside]
     async fn unread(&self, ctx: &Ctx<Self>) -> Result<usize, PlatformError> {
         Ok(ctx.get::<ChatService>(ctx.key().clone()).unread().await?)
+    }
+
+    /// How much of a kind each of these users has, at one moment.
+    #[outside]
+    #[transaction]
+    async fn amounts(
+        &mut self,
+        ctx: &Ctx<Self>,
+        users: Vec<String>,
+        kind: String,
+    ) -> Result<Vec<u64>, CallError<KitError>> {
+        let mut amounts = Vec::new();
+        for user in &users {
+            amounts.push(ctx.get::<WalletService>(key(user)).balance().await?.amount(&kind));
+        }
+        Ok(amounts)
     }
 
     /// Both sides of a friendship at one moment.

@@ -2,7 +2,8 @@
 //!
 //! - `game`: what the nodes host. `steam`, `stand_ins`: its providers and shops. `faults`: the faults.
 //! - `calls`, `devices`: retried calls of servers, and of players' clients through `gateways`. `outcome`: how they end.
-//! - `parts`: runs the rounds of `accounts`, `own_data`, `purchases`, `shops`, `social`, `matches` and `support`.
+//! - `parts`: runs the rounds of `accounts`, `own_data`, `purchases`, `shops`, `restores`, `social`, `matches` and
+//!   `support`.
 //! - `facts`: what their answers have promised. `audit` reads it back.
 
 mod accounts;
@@ -18,6 +19,7 @@ mod outcome;
 mod own_data;
 mod parts;
 mod purchases;
+mod restores;
 mod shops;
 mod social;
 pub mod stand_ins;

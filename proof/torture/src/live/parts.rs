@@ -9,7 +9,7 @@ use super::{
     calls::{Load, REST},
     matches,
     outcome::{Failure, Outcome},
-    own_data, purchases, shops, social, support,
+    own_data, purchases, restores, shops, social, support,
 };
 
 /// Between two rounds of the costly parts.
@@ -27,6 +27,8 @@ pub(super) async fn run(load: &Load, length: Duration, receipts: u64) -> Outcome
         rounds(load, "imports", LONG_REST, |n| accounts::imported(load, n)),
         rounds(load, "mail_and_own_data", LONG_REST, |n| own_data::round(load, n)),
         rounds(load, "shops", LONG_REST, |n| shops::round(load, n)),
+        rounds(load, "pending_payments", LONG_REST, |n| shops::pending(load, n)),
+        rounds(load, "restores", LONG_REST, |n| restores::round(load, n)),
         rounds(load, "presence_and_seasons", LONG_REST, |n| social::presence(load, n)),
     )?;
     Ok(buyer)
@@ -43,6 +45,9 @@ pub(super) fn idle(work: &BTreeMap<&'static str, u64>, receipts: u64) -> Vec<&'s
         ("imports", 2),
         ("mail_and_own_data", 1),
         ("shops", 1),
+        ("pending_payments", 1),
+        // One for each shop, and the second ends with a refund.
+        ("restores", 2),
         ("presence_and_seasons", 1),
         ("friends_and_chat", social::ENDINGS),
         ("guilds_and_boards", 1),

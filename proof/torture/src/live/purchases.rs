@@ -49,6 +49,14 @@ pub(super) async fn expect_wallet(load: &Load, user: &str, goods: Value) -> Outc
     load.expect(Fact::new(format!("kit.Wallet/{user}.balance"), json!({}), "", goods)).await
 }
 
+/// At one moment, one of these users has this amount of a kind, and the others have none.
+pub(super) fn held_by_one(users: &[String], kind: &str, amount: u64) -> Fact {
+    let amounts = |owner| Value::from_iter((0..users.len()).map(|i| if i == owner { amount } else { 0 }));
+    let (route, args) =
+        (format!("proof.Broker/{}.amounts", users[0]), json!({ "users": users, "kind": kind }));
+    (1..users.len()).map(amounts).fold(Fact::new(route, args, "", amounts(0)), Fact::or)
+}
+
 async fn pair(load: &Load, receipts: Vec<(u64, Instant)>) -> Outcome<String> {
     let (users, mut gems) = ([load.guest().await?.user, load.guest().await?.user], [0, 0]);
     for (n, due) in receipts.into_iter().take_while(|_| !load.has_stopped()) {
@@ -95,6 +103,14 @@ pub(super) fn winner_of(answers: &(Answer, Answer)) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_product_that_is_lost_doubled_or_shared_has_no_one_owner() {
+        let fact = held_by_one(&["a", "b", "c"].map(String::from), "crown", 1);
+        let holds = |amounts: [u64; 3]| fact.judge(&json!(amounts)).is_ok();
+        assert!(holds([1, 0, 0]) && holds([0, 0, 1]));
+        assert!(!holds([0, 0, 0]) && !holds([0, 2, 0]) && !holds([1, 0, 1]));
+    }
 
     #[test]
     fn a_receipt_has_exactly_one_winner() {
