@@ -78,8 +78,10 @@ pub const CONTEXT_BYTES: usize = 4096;
 pub const RETRY_ENTRY: &str = "millet.retry";
 /// A call without a deadline of its own gets this one.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
-/// Longer deadlines are cut to this.
+/// Longer deadlines are cut to this, unless the called type allows more.
 pub const MAX_DEADLINE: Duration = Duration::from_secs(60);
+/// The most that a type can allow. A call keeps its place in tables and buffers for so long.
+pub const LONGEST_DEADLINE: Duration = Duration::from_secs(60 * 60);
 /// How often the directory resends a call that was refused with `Moved` or `Fenced` before it asks the
 /// metadata store, after which it resends once more (R13, R30).
 pub const RESENDS: u32 = 2;

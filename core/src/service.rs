@@ -140,6 +140,9 @@ pub trait Method: Sized + Send + Sync + 'static {
     /// It takes `&self` and has `#[idempotent]`. [`MethodInfo::idempotent`] is true of every shared method.
     #[doc(hidden)]
     const IS_IDEMPOTENT_READ: bool = false;
+    /// It returns a `Later`, so it cannot be the target of stored work (W4).
+    #[doc(hidden)]
+    const ANSWERS_LATER: bool = false;
 
     /// Arguments to wire form; `TooLarge` over the limit.
     fn encode_args(args: &Self::Args) -> Result<Bytes, ErrorKind>;

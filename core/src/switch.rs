@@ -256,11 +256,15 @@ pub enum Rule {
     N6,
     /// A connection that has gone silent is replaced.
     N6Redial,
+    /// The wait of a later answer begins when its first turn's commit is stored.
+    W1,
+    /// That wait ends with its activation.
+    W2,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 125] = [
+    pub const ALL: [Rule; 127] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -386,6 +390,8 @@ impl Rule {
         Rule::N5,
         Rule::N6,
         Rule::N6Redial,
+        Rule::W1,
+        Rule::W2,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -228,7 +228,7 @@ async fn leases(
         called.add(begun.elapsed(), outcome);
         let begun = Instant::now();
         let options = Some(WriteOptions::default());
-        let ask = DeactivateGrainRequest { name: Some(grain.clone()), options };
+        let ask = DeactivateGrainRequest { name: Some(grain.clone()), options, force: false };
         let outcome = grains.deactivate_grain(ask).await.map(|_| ()).map_err(|s| s.message().to_owned());
         ended.add(begun.elapsed(), outcome);
     }

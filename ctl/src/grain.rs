@@ -49,7 +49,13 @@ pub enum Command {
     #[command(after_help = EXITS)]
     Call(Call),
     /// Ends an activation after its turn; what waits goes to the next one. Its state is saved first.
-    Deactivate(Target),
+    Deactivate {
+        #[command(flatten)]
+        target: Target,
+        /// Stops a turn that waits. What it has not saved is lost.
+        #[arg(long)]
+        force: bool,
+    },
     /// Gives a leased grain to another node.
     Migrate {
         #[command(flatten)]
@@ -129,7 +135,7 @@ impl Command {
         match self {
             Self::Kinds | Self::List(_) | Self::Count { .. } | Self::Show { .. } => true,
             Self::State(state) => state.is_read(),
-            Self::Call(_) | Self::Deactivate(_) | Self::Migrate { .. } | Self::Release(_) => false,
+            Self::Call(_) | Self::Deactivate { .. } | Self::Migrate { .. } | Self::Release(_) => false,
         }
     }
 }
@@ -206,9 +212,9 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
         // `cli` sends it there.
         Command::Call(call) => crate::call::run(call, session).await,
         Command::State(command) => state::run(command, session).await,
-        Command::Deactivate(target) => {
+        Command::Deactivate { target, force } => {
             let (id, options) = target.options(session)?;
-            let ask = DeactivateGrainRequest { name: Some(target.grain.clone()), options };
+            let ask = DeactivateGrainRequest { name: Some(target.grain.clone()), options, force: *force };
             let mut grains = session.grains().await?;
             let answer = target.write.send(session, &id, grains.deactivate_grain(ask)).await?;
             Ok(target.write.answer(&answer, answer.result.as_ref(), &target.subject()))

@@ -217,6 +217,10 @@ impl Owners for Directory {
         self.leaving().departs()
     }
 
+    fn work_deadline(&self) -> Option<BootTime> {
+        self.leaving().work_deadline()
+    }
+
     fn hosts(&self, ty: &GrainType) -> Vec<Host> {
         let (view, mine) = (self.view(), self.living_session().unwrap_or_default());
         self.admitted(&view, mine, &Filter::new(&view, ty, self.placement_and_version(&view, ty).1, &[]))

@@ -7,6 +7,9 @@
 //! - The owner ends the shard's activations in rounds, because the calls that pass start new ones.
 //! - After a round that finds none, the shard book learns of the revoke, and closes the shard.
 //!
+//! Calls that are held back must not wait for a long turn, or for spawned work. The owner of such a shard refuses the revoke
+//! before the first round, and the leader asks again later (W3).
+//!
 //! To the book this is a row that arrives late, so no safety rests on it.
 
 use std::{collections::btree_map::Entry, sync::Arc, time::Duration};
@@ -68,19 +71,35 @@ impl Directory {
 
     async fn drain_shard(self: Arc<Self>, key: ShardKey, grant: Grant) {
         let began = self.deps.clock.boottime();
+        if let Some(residents) = self.residents()
+            && residents.keeps_shard(&key.0, key.1, grant).await
+        {
+            return self.end_drain(key, grant, true);
+        }
+        let rounds_began = self.deps.clock.boottime();
         for _ in 0..ROUNDS {
             let is_open = self.shards.read().stage(&key) == Some((Stage::Open, grant));
             let Some(residents) = self.residents().filter(|_| is_open) else { break };
             let goes_on =
                 residents.drain_shard(&key.0, key.1, grant, began.after(limits::REVOKE_BOUND)).await;
-            if !goes_on || self.deps.clock.boottime().since(began) >= ROUNDS_WITHIN {
+            if !goes_on || self.deps.clock.boottime().since(rounds_began) >= ROUNDS_WITHIN {
                 break;
             }
         }
+        self.end_drain(key, grant, false);
+    }
+
+    /// Tells the book of the revoke. If the shard is `kept`, it reopens in the same step, and the ack says "refused".
+    fn end_drain(&self, key: ShardKey, grant: Grant, is_kept: bool) {
         let effects = {
             let mut book = self.shards.write();
-            let effects = book.row(&key, self.view().shard(&key.0, key.1));
-            if !effects.contains(&ShardEffect::Close { key: key.clone(), grant }) {
+            let (row, close) =
+                (self.view().shard(&key.0, key.1), ShardEffect::Close { key: key.clone(), grant });
+            let mut effects = book.row(&key, row);
+            if is_kept && effects.contains(&close) {
+                effects = book.closed(&key, grant, false, row);
+            }
+            if !effects.contains(&close) {
                 self.draining.lock().remove(&(key, grant));
             }
             effects

@@ -116,6 +116,7 @@ impl Directory {
 
     async fn drained(&self, until: BootTime) -> Left {
         let Some(session) = self.session() else { return Left { activations: 0, shards: 0, closed: false } };
+        self.leaving().begin_step(self.deps.clock.boottime(), until);
         let is_noted = self.report_to_store(until, || self.deps.meta.drain(session.id())).await;
         let residents = self.residents();
         let activations = async {
@@ -253,9 +254,12 @@ impl Directory {
             if (held.is_empty() && !may_get_more) || now >= until || session.is_dead() || !self.is_leaving() {
                 return if session.is_dead() { 0 } else { held.len() };
             }
+            // A closing shard serves no call, so it stays open while spawned work has time (W3).
+            let is_working = self.leaving().work_deadline().is_some_and(|until| now < until)
+                && self.residents().is_some_and(|residents| residents.has_work());
             for (key, stage) in held {
                 let alone = !view.eligible(&key.0).any(|s| s.id != session.id());
-                if (late || alone) && stage != Stage::Closing {
+                if (late || (alone && !is_working)) && stage != Stage::Closing {
                     let effects = self.shards.write().close_now(&key);
                     self.perform_shards(effects);
                 }

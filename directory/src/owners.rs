@@ -226,6 +226,12 @@ pub trait Owners: Send + Sync + 'static {
         true
     }
 
+    /// While this node drains: until when its grains' spawned work may go on (W3).
+    #[doc(hidden)]
+    fn work_deadline(&self) -> Option<BootTime> {
+        None
+    }
+
     /// The nodes that placement may choose for a type now, this one included.
     fn hosts(&self, _ty: &GrainType) -> Vec<Host> {
         Vec::new()
@@ -262,6 +268,19 @@ pub trait Residents: Send + Sync + 'static {
     /// The session is past its local deadline. What runs under it goes on, and its outputs wait; calls that wait for
     /// their turn behind it are refused (R4).
     fn session_frozen(&self, session: SessionId);
+
+    /// Whether a revoked shard is to stay for now, because its calls would wait for a long turn or for spawned work (W3).
+    /// It takes a second at most.
+    #[doc(hidden)]
+    fn keeps_shard<'a>(&'a self, _ty: &'a GrainType, _shard: ShardId, _grant: Grant) -> BoxFuture<'a, bool> {
+        Box::pin(ready(false))
+    }
+
+    /// Whether any grain has spawned work that a drain waits for.
+    #[doc(hidden)]
+    fn has_work(&self) -> bool {
+        false
+    }
 
     /// Ends the present activations of a shard that is still open. True if it has found some, and they have ended in time:
     /// their turns may have started others.
@@ -313,4 +332,10 @@ pub trait Answers: Send + Sync + 'static {
     /// Reports the outcome of call `id`, once, on the thread that ran its turn. It must not block. An error that names
     /// no grain is the called grain's. True if it has woken a task, which this thread may now keep from running.
     fn answer(&self, id: u64, outcome: Outcome) -> bool;
+
+    /// Keeps `presence` for as long as the caller of call `id` waits (W14). False if it cannot know that.
+    #[doc(hidden)]
+    fn keep_while_waiting(&self, _id: u64, _presence: Box<dyn Send>) -> bool {
+        false
+    }
 }

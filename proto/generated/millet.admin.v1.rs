@@ -2470,6 +2470,9 @@ pub struct DeactivateGrainRequest {
     pub name: ::core::option::Option<GrainName>,
     #[prost(message, optional, tag = "2")]
     pub options: ::core::option::Option<WriteOptions>,
+    /// Stops a turn that waits. What it has not saved is lost, and its caller hears UNKNOWN.
+    #[prost(bool, tag = "3")]
+    pub force: bool,
 }
 impl ::prost::Name for DeactivateGrainRequest {
     const NAME: &'static str = "DeactivateGrainRequest";

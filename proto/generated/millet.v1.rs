@@ -5591,6 +5591,9 @@ pub struct PeerFrame {
     /// How a call lane ends without a lost answer, while both sessions live (G3).
     #[prost(enumeration = "Farewell", tag = "8")]
     pub farewell: i32,
+    /// Calls of earlier frames on this lane whose callers have gone. Each still gets an answer (W14).
+    #[prost(uint64, repeated, tag = "9")]
+    pub abandoned: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for PeerFrame {
     const NAME: &'static str = "PeerFrame";
@@ -9005,6 +9008,8 @@ pub mod inspect_act_request {
     pub struct Deactivate {
         #[prost(message, optional, tag = "1")]
         pub name: ::core::option::Option<super::super::admin::v1::GrainName>,
+        #[prost(bool, tag = "2")]
+        pub force: bool,
     }
     impl ::prost::Name for Deactivate {
         const NAME: &'static str = "Deactivate";

@@ -25,6 +25,7 @@ use crate::{
     backlog::Backlog,
     bounds::Room,
     calling::{binding::Binding, rings},
+    deadlines::Deadlines,
     declared::{Declared, Program},
     deps::{Bindings, Deps},
     metrics::stats::Counters,
@@ -56,6 +57,7 @@ pub struct RuntimeBuilder {
     mailbox_bytes: usize,
     hooks: Vec<Box<dyn TurnHook>>,
     slow_turn: Option<Duration>,
+    turn_limit: Option<Duration>,
     build_name: Arc<str>,
 }
 
@@ -119,6 +121,7 @@ impl RuntimeBuilder {
             mailbox_bytes: limits::MAILBOX_BYTES,
             hooks: Vec::new(),
             slow_turn: None,
+            turn_limit: None,
             build_name: Arc::default(),
         }
     }
@@ -148,6 +151,13 @@ impl RuntimeBuilder {
     #[must_use]
     pub fn slow_turn(mut self, limit: Duration) -> Self {
         self.slow_turn = Some(limit).filter(|limit| !limit.is_zero());
+        self
+    }
+
+    /// The [turn limit](GrainOptions::turn_limit()) of the program's types that have none. Zero, the default, is no limit.
+    #[must_use]
+    pub fn turn_limit(mut self, limit: Duration) -> Self {
+        self.turn_limit = Some(limit).filter(|limit| !limit.is_zero());
         self
     }
 
@@ -273,6 +283,8 @@ impl RuntimeBuilder {
             neighbours: OnceLock::new(),
             hooks: Hooks::new(self.hooks, clock.clone()),
             slow_turn: self.slow_turn,
+            turn_limit: self.turn_limit,
+            deadlines: Deadlines::new(self.types.iter().map(|r| (r.service.name, r.options.max_deadline))),
             build_name: self.build_name,
             room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
             site,
@@ -287,6 +299,8 @@ impl RuntimeBuilder {
             resources: self.resources,
             timers: timers.clone(),
             counters: Counters::default(),
+            awaited_work: Default::default(),
+            waits: Default::default(),
             tells: Arc::new(Semaphore::new(limits::TELLS)),
             outbox: Default::default(),
             retries: Default::default(),
@@ -360,7 +374,13 @@ fn install(ty: GrainType, r: Registered, deps: &Arc<Deps>, hosts: &mut Hosts, bi
     for stripe in bindings {
         stripe.add(
             service.id,
-            Binding { deps: deps.clone(), host: Some(host.clone()), ty: Ok(ty.clone()), service },
+            Binding {
+                deps: deps.clone(),
+                host: Some(host.clone()),
+                ty: Ok(ty.clone()),
+                service,
+                is_cancellable: host.options.is_cancellable,
+            },
         );
     }
     hosts.by_name.insert(ty, host);

@@ -6,7 +6,7 @@ use std::{
     hash::{BuildHasherDefault, Hasher},
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
 
@@ -24,6 +24,7 @@ use crate::{
     arrivals::Arrivals,
     backlog::Backlog,
     bounds::Room,
+    deadlines::Deadlines,
     metrics::stats::Counters,
     outbox::Outbox,
     retries::Retries,
@@ -44,8 +45,14 @@ pub(crate) struct Deps {
     pub(crate) neighbours: OnceLock<Weak<dyn millet_commit::Neighbours>>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
+    /// Spawned work and waits that a drain waits for, until their continuations run.
+    pub(crate) awaited_work: AtomicUsize,
+    /// Of those, the waits of later answers.
+    pub(crate) waits: AtomicUsize,
     pub(crate) hooks: Option<Arc<crate::hooks::run::Hooks>>,
     pub(crate) slow_turn: Option<std::time::Duration>,
+    pub(crate) turn_limit: Option<std::time::Duration>,
+    pub(crate) deadlines: Deadlines,
     pub(crate) build_name: Arc<str>,
     pub(crate) site: Site,
     /// `None` on a node without bounds.

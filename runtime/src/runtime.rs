@@ -1,6 +1,10 @@
 //! The grains of one node: what the directory asks of them, and references from outside of any grain.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use futures::{FutureExt as _, future::join};
 use millet_commit::{Active, Neighbours};
@@ -114,6 +118,8 @@ impl Runtime {
     /// What this runtime has done so far.
     pub fn stats(&self) -> RuntimeStats {
         let mut stats = self.deps.counters.read();
+        stats.deadlines_cut = self.deps.deadlines.cuts.load(Ordering::Relaxed);
+        stats.waits = self.deps.waits.load(Ordering::Relaxed) as u64;
         stats.mailbox_bytes = self.deps.backlog.used() as u64;
         self.hosts.by_name.values().for_each(|host| host.add_to(&mut stats));
         stats
@@ -142,6 +148,12 @@ impl Runtime {
     #[doc(hidden)]
     pub fn commits(&self) -> &Arc<millet_commit::Node> {
         &self.deps.commits
+    }
+
+    /// The time that a call of this type gets if it asks for `wanted`. A cut is reported (W5).
+    #[doc(hidden)]
+    pub fn allowed_time(&self, ty: &str, wanted: Duration) -> Duration {
+        self.deps.deadlines.allow(ty, wanted)
     }
 
     /// The labels of its node.
@@ -189,11 +201,12 @@ impl Runtime {
 
     /// Ends the leased grains of the types that migrate, or of the others. Returns how many are left at `until`.
     pub(crate) async fn drain_types(&self, migrating: bool, until: BootTime) -> usize {
+        let work_until = self.deps.owners.work_deadline().unwrap_or_default();
         let drain = |guard: &EndGuard| {
             let leased = self.hosts.all().filter(|host| host.options.ownership == Ownership::Leased);
             leased
                 .filter(|host| host.grain.migrates == migrating)
-                .for_each(|host| host.end_all(EndReason::Drain, guard));
+                .for_each(|host| host.end_all(EndReason::Drain, work_until, guard));
         };
         self.ended(until, drain).await
     }
@@ -271,6 +284,17 @@ impl Residents for Runtime {
         self.hosts.by_name.values().for_each(|host| host.session_frozen(session));
     }
 
+    fn keeps_shard<'a>(&'a self, ty: &'a GrainType, shard: ShardId, grant: Grant) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(host) = self.hosts.by_name.get(ty) else { return false };
+            host.keeps_shard(shard, grant).await
+        })
+    }
+
+    fn has_work(&self) -> bool {
+        self.deps.awaited_work.load(Ordering::Relaxed) > 0
+    }
+
     fn drain_shard<'a>(
         &'a self,
         ty: &'a GrainType,
@@ -282,7 +306,7 @@ impl Residents for Runtime {
             let Some(host) = self.hosts.by_name.get(ty) else { return false };
             let mut has_found = false;
             let end = |guard: &_| {
-                host.close_shard(shard, grant, guard);
+                host.close_shard(shard, grant, until, guard);
                 has_found = Arc::strong_count(guard) > 1;
             };
             self.ended(until, end).await == 0 && has_found
@@ -298,7 +322,7 @@ impl Residents for Runtime {
     ) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let Some(host) = self.hosts.by_name.get(ty) else { return true };
-            self.ended(until, |guard| host.close_shard(shard, grant, guard)).await == 0
+            self.ended(until, |guard| host.close_shard(shard, grant, until, guard)).await == 0
         })
     }
 

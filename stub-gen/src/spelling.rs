@@ -24,3 +24,17 @@ pub(crate) fn looks_standard(ty: &Type) -> bool {
     let name = last_name(ty);
     matches!(ty, Type::Tuple(_) | Type::Array(_)) || NAMES.split(' ').any(|known| known == name)
 }
+
+/// The `T` of a type that is written `Later<T>`.
+pub(crate) fn inside_later(ty: &Type) -> Option<&Type> {
+    match ty {
+        Type::Group(group) => inside_later(&group.elem),
+        Type::Path(path) => {
+            let last = path.path.segments.last().filter(|last| last.ident == "Later")?;
+            let syn::PathArguments::AngleBracketed(given) = &last.arguments else { return None };
+            let [syn::GenericArgument::Type(inside)] = Vec::from_iter(&given.args)[..] else { return None };
+            Some(inside)
+        }
+        _ => None,
+    }
+}

@@ -142,6 +142,11 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
     out.number(Metric::BreakerRefusals, retries.refused);
     out.number(Metric::MailboxBytes, stats.mailbox_bytes);
     out.number(Metric::SpawnsRefused, stats.spawns_refused);
+    out.number(Metric::WorkDropped, stats.work_dropped);
+    out.number(Metric::Waits, stats.waits);
+    out.number(Metric::TurnsStopped, stats.turns_stopped);
+    out.number(Metric::CallsAbandoned, stats.calls_abandoned);
+    out.number(Metric::DeadlinesCut, stats.deadlines_cut);
     out.number(Metric::ActivationsDeclined, stats.declined);
     out.number(Metric::ActivationsShed, stats.shed);
     out.number(Metric::MigratedIn, stats.migrated_in);

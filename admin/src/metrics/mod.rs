@@ -157,6 +157,16 @@ metrics! {
         "Reminders that were parked, because nodes kept dying during their calls.";
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
+    WorkDropped = Counter "millet_spawned_work_dropped_total" []
+        "Spawned work and waits whose continuations never ran, as after a drain's limit.";
+    Waits = Gauge "millet_later_answers" []
+        "Calls that wait for a later answer.";
+    TurnsStopped = Counter "millet_turns_stopped_total" []
+        "Turns stopped at their limit, or by an operator.";
+    CallsAbandoned = Counter "millet_calls_abandoned_total" []
+        "Queued calls that did not start, because their callers had gone.";
+    DeadlinesCut = Counter "millet_deadlines_cut_total" []
+        "Deadlines cut to their type's maximum.";
 
     MessagesSent = Counter "millet_messages_sent_total" []
         "Messages that commits of this node have added to inboxes.";

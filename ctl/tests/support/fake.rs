@@ -222,7 +222,7 @@ impl GrainService for Fake {
         &self,
         ask: Request<DeactivateGrainRequest>,
     ) -> Answer<DeactivateGrainResponse> {
-        let DeactivateGrainRequest { name, options } = ask.into_inner();
+        let DeactivateGrainRequest { name, options, .. } = ask.into_inner();
         ok(DeactivateGrainResponse { result: write(&shown(name), options)? })
     }
     async fn migrate_grain(&self, ask: Request<MigrateGrainRequest>) -> Answer<MigrateGrainResponse> {

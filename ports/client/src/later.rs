@@ -22,7 +22,7 @@ pub struct Later {
 pub enum LaterStep {
     /// Keep the call open if its turn succeeds.
     Defer {
-        /// For so long.
+        /// For so long. Zero ends a call that is kept open already.
         within_ms: u64,
     },
     /// Answer the call.

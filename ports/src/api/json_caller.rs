@@ -22,7 +22,7 @@ pub struct JsonCall<'a> {
     pub method: &'a str,
     /// A JSON object; empty for no arguments.
     pub args: &'a str,
-    /// How long the caller waits, at most [`limits::MAX_DEADLINE`].
+    /// How long the caller waits, at most [`limits::MAX_DEADLINE`] unless the type allows more.
     pub timeout: Duration,
 }
 
@@ -68,7 +68,7 @@ impl JsonCaller {
             let what = format!("arguments of {} bytes", args.len());
             return Err(early(ErrorKind::TooLarge { what, limit: limits::API_MESSAGE_BYTES }));
         }
-        let wait = timeout::for_call(call.timeout.min(limits::MAX_DEADLINE));
+        let wait = timeout::for_call(call.timeout.min(limits::LONGEST_DEADLINE));
         let outcome = self
             .caller
             .call(Call {

@@ -189,7 +189,8 @@ impl Inner {
         B::Error: std::fmt::Display,
     {
         let _permit = self.calls.try_acquire().map_err(|_| early(overloaded("calls under way")))?;
-        let caller = timeout::of(&head.headers).map_err(early)?;
+        let caller =
+            timeout::of_grain_call(&head.headers).map_err(early)?.unwrap_or(limits::DEFAULT_DEADLINE);
         let deadline = self.clock.boottime().after(timeout::for_call(caller));
         let (interface, method) = self.interfaces.by_path(head.uri.path()).map_err(early)?;
         let token = head.extensions.get::<Authenticated>();
@@ -200,7 +201,7 @@ impl Inner {
         let request = chosen.unwrap_or_else(|| RequestId(self.entropy.next_u128()));
         let context = context(&head.headers);
 
-        let left = deadline.since(self.clock.boottime());
+        let left = deadline.since(self.clock.boottime()).min(timeout::for_call(limits::MAX_DEADLINE));
         let mut reservation = Reservation::of(&self.bytes);
         let arrival = tokio::time::timeout(left, protocol.read(&head, body, form, &mut reservation)).await;
         let message = arrival.map_err(|_| arrived_late())?.map_err(unreadable)?;

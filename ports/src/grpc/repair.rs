@@ -106,7 +106,9 @@ where
             *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
             return refuse(request, response);
         }
-        let limit = match timeout::in_header(request.headers()) {
+        let is_for_grain = !self.layer.is_inner && !request.uri().path().starts_with("/grpc.");
+        let wanted = if is_for_grain { timeout::of_grain_call } else { timeout::in_header };
+        let limit = match wanted(request.headers()) {
             Ok(Some(limit)) => Some(limit),
             Ok(None) if self.layer.is_unhurried(request.uri().path()) => None,
             Ok(None) => Some(self.layer.default),

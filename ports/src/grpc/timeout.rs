@@ -18,6 +18,11 @@ pub fn in_header(headers: &HeaderMap) -> Result<Option<Duration>, ErrorKind> {
     Ok(of_stream(headers)?.map(|d| d.min(limits::MAX_DEADLINE)))
 }
 
+/// As [`in_header`], for the call of a grain, whose type may allow more. Its `Caller` cuts it to that, and reports the cut.
+pub fn of_grain_call(headers: &HeaderMap) -> Result<Option<Duration>, ErrorKind> {
+    Ok(of_stream(headers)?.map(|d| d.min(limits::LONGEST_DEADLINE)))
+}
+
 /// As [`in_header`], but of any length.
 pub fn of_stream(headers: &HeaderMap) -> Result<Option<Duration>, ErrorKind> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };

@@ -265,6 +265,9 @@ impl Reader {
         if !frame.head.pings.is_empty() {
             self.lane.with(|state| frame.head.pings.iter().for_each(|p| state.pong(p.nonce)));
         }
+        if !frame.head.abandoned.is_empty() {
+            self.lane.with(|state| frame.head.abandoned.iter().for_each(|id| state.under_way.hang_up(*id)));
+        }
         if frame.calls.is_empty() { Ok(()) } else { self.take(frame.calls) }
     }
 
@@ -331,6 +334,11 @@ impl Reader {
 impl Answers for InboundLane {
     fn answer(&self, id: u64, outcome: Outcome) -> bool {
         self.add(|state| state.answer(id, within_limit(outcome))).1
+    }
+
+    fn keep_while_waiting(&self, id: u64, presence: Box<dyn Send>) -> bool {
+        self.add(|state| state.under_way.keep(id, presence));
+        true
     }
 }
 

@@ -43,6 +43,8 @@ pub struct LaneState<T> {
     /// No call that waits has a deadline before this.
     earliest: BootTime,
     replies: Queue,
+    /// Written calls whose callers have gone. The peer's credit bounds them.
+    abandoned: Vec<u64>,
     pings: VecDeque<u64>,
     pongs: VecDeque<u64>,
     /// Our farewell, if one waits to be written.
@@ -66,6 +68,7 @@ impl<T> LaneState<T> {
             pending: HashMap::default(),
             earliest: BootTime::NEVER,
             replies: Queue::default(),
+            abandoned: Vec::new(),
             pings: VecDeque::new(),
             pongs: VecDeque::new(),
             farewell: None,
@@ -100,6 +103,13 @@ impl<T> LaneState<T> {
             // An unwritten call leaves the queue too: a peer without credit must not make it grow.
             self.calls.remove(id);
         }
+        Some(waiter)
+    }
+
+    /// As `abandon`, for a caller that has gone. The peer hears of that behind the call, so the news cannot overtake it (W14).
+    pub fn hang_up(&mut self, id: u64) -> Option<T> {
+        let waiter = self.abandon(id)?;
+        self.abandoned.extend((id <= self.written_to).then_some(id));
         Some(waiter)
     }
 
@@ -227,6 +237,7 @@ impl<T> LaneState<T> {
     /// Whether there is something to write, if the session allows it.
     pub fn has_work(&self) -> bool {
         self.hello.is_some()
+            || !self.abandoned.is_empty()
             || !self.pings.is_empty()
             || !self.pongs.is_empty()
             || !self.replies.is_empty()
@@ -245,6 +256,7 @@ impl<T> LaneState<T> {
             pings: self.pings.drain(..).map(|nonce| wire::Ping { nonce }).collect(),
             pongs: self.pongs.drain(..).map(|nonce| wire::Pong { nonce, now_ms }).collect(),
             now_ms,
+            abandoned: self.abandoned.drain(..self.abandoned.len().min(FRAME_MESSAGES)).collect(),
             ..Default::default()
         };
         if self.is_farewell_due() {
@@ -258,6 +270,7 @@ impl<T> LaneState<T> {
         let says = head.hello.is_some()
             || head.credit > 0
             || head.farewell != 0
+            || !head.abandoned.is_empty()
             || !(head.pings.is_empty()
                 && head.pongs.is_empty()
                 && frame.calls.is_empty()

@@ -440,6 +440,6 @@ impl Drop for CloseOnDrop {
 
 impl Places for Lane<Waiter> {
     fn give_back(&self, id: u64) {
-        drop(self.with(|state| state.abandon(id)));
+        drop(self.with(|state| state.hang_up(id)));
     }
 }

@@ -7,6 +7,8 @@ use millet_core::{BootTime, GrainId};
 #[derive(Debug)]
 pub(super) struct UnderWay {
     calls: HashMap<u64, Call>,
+    /// Of the calls whose grains want to know when their callers go.
+    presences: HashMap<u64, Presence>,
     bytes: usize,
     /// No call has a deadline before this.
     earliest: BootTime,
@@ -24,9 +26,18 @@ pub(super) struct Call {
     pub(super) held: usize,
 }
 
+/// Dropping it tells the runtime that a call's caller has gone (W14).
+struct Presence(#[expect(dead_code, reason = "it is only dropped")] Box<dyn Send>);
+
+impl std::fmt::Debug for Presence {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Presence")
+    }
+}
+
 impl Default for UnderWay {
     fn default() -> Self {
-        Self { calls: HashMap::default(), bytes: 0, earliest: BootTime::NEVER }
+        Self { calls: HashMap::default(), presences: HashMap::default(), bytes: 0, earliest: BootTime::NEVER }
     }
 }
 
@@ -46,7 +57,22 @@ impl UnderWay {
     pub(super) fn end(&mut self, id: u64) -> Option<Call> {
         let call = self.calls.remove(&id)?;
         self.bytes -= call.held;
+        self.hang_up(id);
         Some(call)
+    }
+
+    /// Keeps `presence` until the call ends, or its caller goes.
+    pub(super) fn keep(&mut self, id: u64, presence: Box<dyn Send>) {
+        if self.calls.contains_key(&id) {
+            self.presences.insert(id, Presence(presence));
+        }
+    }
+
+    /// The call's caller has gone. The call stays until it is answered.
+    pub(super) fn hang_up(&mut self, id: u64) {
+        if !self.presences.is_empty() {
+            self.presences.remove(&id);
+        }
     }
 
     /// The id, grain and arrival time of each overdue call. The calls stay until [`UnderWay::end`].

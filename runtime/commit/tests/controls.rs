@@ -40,6 +40,8 @@ fn without_its_rule_each_test_fails() {
         ("Gate", "nothing_leaves_"),
         ("Q11 Q11Reads", "q11_reads_"),
         ("Q1Once", "q1_a_request_"),
+        ("W1", "w1_the_wait_begins_"),
+        ("W2", "w2_the_wait_ends_"),
     ];
     let mut unseen: Vec<_> =
         controls.iter().flat_map(|(rules, test)| rules.split(' ').map(move |rule| (rule, test))).collect();

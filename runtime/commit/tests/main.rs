@@ -29,5 +29,6 @@ mod steps;
 mod transactions;
 mod unreadable;
 mod versions;
+mod waiting;
 mod widened;
 mod wrapped;

@@ -82,6 +82,15 @@ impl Activation {
         Some(Blocker { grain: self.id(), what, busy_for, alone_since })
     }
 
+    /// For how long its turn or its `activate` has run.
+    pub(crate) fn busy_for(&self, now: BootTime) -> Option<Duration> {
+        let phase =
+            Some(self.inner.lock().phase).filter(|phase| matches!(phase, Phase::Loading | Phase::Running))?;
+        self.doing(phase, now)
+            .filter(|_| self.turn.load(Ordering::Acquire) != BETWEEN)
+            .map(|(_, lasts, _)| lasts)
+    }
+
     /// The name of the current turn or step, for a failure record.
     pub(crate) fn does(&self) -> &'static str {
         let phase = self.inner.lock().phase;

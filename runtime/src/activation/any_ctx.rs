@@ -37,6 +37,8 @@ pub(crate) struct AnyCtx {
     pub(crate) lent_for: Option<Cause>,
     /// A bit for each [`Note`].
     notes: AtomicU8,
+    /// With [`Note::Waited`]: when its code first waited, in milliseconds since the runtime's start.
+    pub(super) waits_since: AtomicU32,
     /// Made at the turn's first call. It is no `OnceLock`, which takes 70 instructions more to be filled.
     origin: Mutex<Option<Arc<Origin>>>,
 }
@@ -54,11 +56,25 @@ pub(crate) enum Note {
     NamedByArgument = 8,
     /// It has made its origin.
     HasOrigin = 16,
+    /// What it waits for is its commit, so it cannot be stopped (W12).
+    Storing = 32,
+    /// Its code has waited, and its type has a turn limit.
+    Waited = 64,
+    /// It was stopped.
+    Stopped = 128,
 }
 
 impl AnyCtx {
     pub(crate) fn new(act: Arc<Activation>, header: Header, shared: bool) -> Self {
-        Self { act, header, shared, lent_for: None, notes: AtomicU8::new(0), origin: Mutex::new(None) }
+        Self {
+            act,
+            header,
+            shared,
+            lent_for: None,
+            notes: AtomicU8::new(0),
+            waits_since: AtomicU32::new(0),
+            origin: Mutex::new(None),
+        }
     }
 
     pub(crate) fn lent(act: Arc<Activation>, header: Header, cause: Cause) -> Self {
@@ -90,6 +106,10 @@ impl AnyCtx {
 
     pub(crate) fn note(&self, note: Note) {
         self.notes.fetch_or(note as u8, Ordering::Relaxed);
+    }
+
+    pub(crate) fn forget(&self, note: Note) {
+        self.notes.fetch_and(!(note as u8), Ordering::Relaxed);
     }
 
     pub(crate) fn has(&self, note: Note) -> bool {

@@ -8,7 +8,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::AbortHandle;
 use millet_commit::Commits;
 use millet_core::{BootTime, ErrorKind, SessionId};
 use millet_directory::HandedTo;
@@ -19,10 +18,11 @@ use super::{
     any_grain::{Fire, Work},
     mailbox::Mailbox,
     panics::drop_caught,
+    work::{Draining, Spawned},
 };
 use crate::{
     EndReason,
-    calling::{message::Message, receipt::Receipt},
+    calling::{header::Header, message::Message, receipt::Receipt},
     collections::{
         timer_table::{TimerId, TimerTable},
         wheel::WheelKey,
@@ -60,8 +60,8 @@ pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;
 
 /// An item of the system queue, which goes ahead of the mailbox.
 pub(crate) enum System {
-    /// A continuation of spawned work.
-    Continue(Work),
+    /// A continuation of spawned work. That of a wait has the header of the call that it answers.
+    Continue(Work, Option<Box<Header>>),
     /// Spawned work panicked.
     WorkPanicked(Panic),
     /// A timer is due.
@@ -85,6 +85,24 @@ impl System {
     pub(crate) fn is_optional_end(&self) -> bool {
         matches!(self, Self::Collect(_) | Self::Move(Destination { is_optional: true, .. }))
     }
+
+    /// Whether it is an end that may wait for spawned work.
+    pub(crate) fn is_of_a_drain(&self) -> bool {
+        matches!(
+            self,
+            Self::End(EndReason::Drain | EndReason::ShardMoved, _)
+                | Self::Move(Destination { is_optional: false, .. })
+        )
+    }
+
+    /// Whether shared turns that cost it no time may begin before it.
+    pub(crate) fn lets_readers_pass(&self) -> bool {
+        matches!(self, Self::Continue(..) | Self::Tick(_) | Self::Flush | Self::Collect(_) | Self::Look(_))
+    }
+
+    pub(crate) fn is_result(&self) -> bool {
+        matches!(self, Self::Continue(..))
+    }
 }
 
 /// Allocated on first use, so that idle activations stay small.
@@ -94,7 +112,10 @@ pub(crate) struct Cold {
     /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
     pub(crate) returned: Batch,
     pub(crate) reader_wake: Option<Waker>,
-    pub(crate) work: HashMap<u32, AbortHandle>,
+    /// Wakes a run whose turn waits, so that it can stop that turn.
+    pub(super) turn_wake: Option<Waker>,
+    pub(crate) work: HashMap<u32, Spawned>,
+    pub(super) draining: Option<Box<Draining>>,
     pub(crate) timers: TimerTable<Timer>,
     next_id: u32,
     /// The stripe of the thread whose tells go first in a burst.
@@ -138,7 +159,9 @@ impl Cold {
             system: VecDeque::new(),
             returned: Batch::new(),
             reader_wake: None,
+            turn_wake: None,
             work: HashMap::new(),
+            draining: None,
             timers: TimerTable::after(timers_set),
             next_id: 0,
             sender: 0,
@@ -169,6 +192,7 @@ impl Cold {
         self.system.is_empty()
             && !self.has_messages()
             && self.work.is_empty()
+            && self.draining.is_none()
             && self.timers.is_empty()
             && self.guards.is_empty()
             && self.flush.is_none()

@@ -27,6 +27,8 @@ pub(crate) enum Flag {
     EndAfterTurn = 256,
     /// It ends in a migration that takes its method timers along.
     TimersMove = 512,
+    /// An operator has asked to stop the turn that waits.
+    Forced = 1024,
 }
 
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use std::{
     any::{Any, TypeId},
-    collections::HashSet,
+    collections::{BTreeMap, HashSet},
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
@@ -12,7 +12,7 @@ use std::{
 
 use crate::hooks::run::Hooks;
 use crate::metrics::slow::SlowTurns;
-use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo};
+use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Grant, Key, MethodId, MethodInfo, ShardId};
 use parking_lot::Mutex;
 
 use super::{
@@ -35,6 +35,9 @@ pub(crate) struct Host {
     pub(crate) idle_ms: Option<u32>,
     /// Its activations count towards the node's bounds. Millet's own grains and those that belong to their node do not.
     pub(crate) is_bounded: bool,
+    /// It is one of Millet's own types.
+    pub(crate) is_system: bool,
+    pub(crate) turn_limit: Option<Duration>,
     pub(crate) deps: Arc<Deps>,
     pub(crate) catalog: Catalog,
     pub(crate) meter: Meter,
@@ -53,6 +56,8 @@ pub(crate) struct Host {
     pub(crate) swept: AtomicUsize,
     /// How often a worker of the pool was picked.
     pub(crate) picks: AtomicUsize,
+    /// Since when spawned work has kept each shard from moving, under which grant.
+    pub(crate) kept_shards: Mutex<BTreeMap<ShardId, (Grant, BootTime)>>,
 }
 
 impl Host {
@@ -65,6 +70,11 @@ impl Host {
             me: me.clone(),
             is_bounded: !options.placement.is_local() && !is_system,
             slow_turns: SlowTurns::new(deps.slow_turn.filter(|_| !is_system)),
+            is_system,
+            turn_limit: options
+                .turn_limit
+                .or(deps.turn_limit.filter(|_| !is_system))
+                .filter(|limit| *limit != Duration::MAX),
             ty,
             grain,
             options,
@@ -84,6 +94,7 @@ impl Host {
             all_unsettled: AtomicBool::new(false),
             swept: AtomicUsize::new(0),
             picks: AtomicUsize::new(0),
+            kept_shards: Mutex::default(),
         })
     }
 

@@ -7,8 +7,9 @@
 //!   states from a `source`, which hears their `layout`. It packs its `memory` when it migrates.
 //! - Messages: `queues` and `burst` put them in a `mailbox`, `waiting` watches them during a long turn, and `refuse`
 //!   answers those that will not run.
-//! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
-//! - What an idle one lacks: `cold` holds it, `off_turn` runs timers and spawned work, `panics` answers panics.
+//! - Status: `phase`, `flags`, `activity` (the current turn), `limit` (stops it), `fence` (lease checks),
+//!   `report` (what operators see).
+//! - What an idle one lacks: `cold` holds it, `off_turn` runs timers, `work` has spawned work, `panics` answers panics.
 //! - For other crates: `owner` (loading and saving), `commits` (sends and transactions).
 //! - Per grain type: `host`, with its `options`, `catalog`, state `slots`, `orders`, `trouble` and
 //!   `failures`.
@@ -25,6 +26,7 @@ pub(crate) mod fence;
 pub(crate) mod flags;
 pub(crate) mod host;
 pub(crate) mod layout;
+mod limit;
 pub(crate) mod memory;
 pub(crate) mod off_turn;
 pub(crate) mod options;
@@ -38,6 +40,7 @@ pub(crate) mod report;
 pub(crate) mod source;
 pub(crate) mod trouble;
 mod waiting;
+pub(crate) mod work;
 
 use std::{
     collections::VecDeque,
@@ -286,7 +289,7 @@ impl Inner {
             self.timers_set = cold.timers.inserted();
         }
         if let Some(cold) = self.cold.as_mut() {
-            (cold.queue, cold.returned) = Default::default();
+            (cold.queue, cold.returned, cold.turn_wake) = Default::default();
         }
         waker
     }

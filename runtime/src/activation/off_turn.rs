@@ -4,21 +4,19 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::future::AbortHandle;
 use millet_commit::transaction::Scope;
 use millet_core::BootTime;
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
 
 use super::{
     Activation, Runs as _,
     any_grain::{AnyGrain, Fire},
     cold::{OFF_TURN, System, Timer, TimerCall},
-    flags::Flag,
     panics::drop_caught,
     phase::{Event, Phase},
 };
 use crate::{
+    EndReason,
     calling::message::FirstPoll,
     collections::timer_table::TimerId,
     tasks::RunGroup,
@@ -34,7 +32,7 @@ impl Activation {
         let (timers, work) = {
             let mut inner = self.inner.lock();
             let Some(cold) = inner.cold.as_mut() else { return };
-            (cold.timers.take_all(), cold.work.values().cloned().collect::<Vec<_>>())
+            (cold.timers.take_all(), cold.work.values().map(|work| work.abort.clone()).collect::<Vec<_>>())
         };
         for timer in timers {
             if let Some(armed) = timer.armed {
@@ -45,45 +43,6 @@ impl Activation {
         for w in work {
             w.abort();
         }
-    }
-
-    /// Whether spawned work is under way, or its result waits for a turn.
-    pub(crate) fn has_work(&self) -> bool {
-        let has_result = |item: &System| matches!(item, System::Continue(_));
-        self.inner.lock().cold.as_ref().is_some_and(|c| !c.work.is_empty() || c.system.iter().any(has_result))
-    }
-
-    /// Resolves when no spawned work is left.
-    pub(crate) fn work_gone(&self) -> Option<oneshot::Receiver<()>> {
-        let mut inner = self.inner.lock();
-        let cold = inner.cold.as_mut().filter(|c| !c.work.is_empty())?;
-        let (tx, rx) = oneshot::channel();
-        cold.no_work = Some(tx);
-        Some(rx)
-    }
-
-    pub(crate) fn add_work(&self, handle: AbortHandle) -> Option<u32> {
-        let mut inner = self.inner.lock();
-        if matches!(inner.phase, Phase::Draining | Phase::Gone) || self.flags.has(Flag::Revoked) {
-            return None;
-        }
-        let cold = inner.cold();
-        // Results that wait for their turn count, too.
-        if cold.work.len().max(cold.system.len()) >= OFF_TURN {
-            return None;
-        }
-        let id = cold.fresh_id();
-        cold.work.insert(id, handle);
-        Some(id)
-    }
-
-    pub(crate) fn remove_work(&self, id: u32) {
-        let mut inner = self.inner.lock();
-        let Some(cold) = inner.cold.as_mut() else { return };
-        cold.work.remove(&id);
-        let waiter = if cold.work.is_empty() { cold.no_work.take() } else { None };
-        drop(inner);
-        drop(waiter);
     }
 
     pub(crate) fn add_timer(
@@ -248,6 +207,8 @@ impl Timed for Activation {
             },
             What::Flush => System::Flush,
             What::Waiting => return self.look_at_waiting(others),
+            What::WorkDeadline => return self.queue_ends_again(),
+            What::LeaveOver => System::End(EndReason::ShardMoved, None),
             What::Sweep => return,
         };
         self.push_system_with(item, FirstPoll::With(others));

@@ -47,6 +47,12 @@ pub struct GrainOptions {
     pub is_hash_pool: bool,
     /// The type's former name. See [`renamed_from`](Self::renamed_from()).
     pub renamed_from: Option<&'static str>,
+    /// The longest deadline of its calls. See [`max_deadline`](Self::max_deadline()).
+    pub max_deadline: Duration,
+    /// How long a turn may wait. `None`: the node's setting decides. See [`turn_limit`](Self::turn_limit()).
+    pub turn_limit: Option<Duration>,
+    /// Whether its calls learn that their callers have gone. See [`cancellable`](Self::cancellable).
+    pub is_cancellable: bool,
 }
 
 impl Default for GrainOptions {
@@ -68,6 +74,9 @@ impl Default for GrainOptions {
             changes_topic: None,
             is_hash_pool: false,
             renamed_from: None,
+            max_deadline: limits::MAX_DEADLINE,
+            turn_limit: None,
+            is_cancellable: false,
         }
     }
 }
@@ -185,6 +194,26 @@ impl GrainOptions {
         Self { renamed_from: Some(former_name), ..self }
     }
 
+    /// Lets calls of this type have deadlines above a minute, up to an hour. The wait of a later answer ends after this time.
+    #[must_use]
+    pub fn max_deadline(self, limit: Duration) -> Self {
+        Self { max_deadline: limit, ..self }
+    }
+
+    /// Stops a turn that still waits after so long: its future is dropped, and the activation ends as after a panic. A
+    /// commit is never stopped. It replaces the node's `turn_limit_ms`; `Duration::MAX` is no limit.
+    #[must_use]
+    pub fn turn_limit(self, limit: Duration) -> Self {
+        Self { turn_limit: Some(limit), ..self }
+    }
+
+    /// A queued call whose caller has gone does not start, and a running one can await
+    /// [`Ctx::cancelled`](crate::Ctx::cancelled).
+    #[must_use]
+    pub fn cancellable(self) -> Self {
+        Self { is_cancellable: true, ..self }
+    }
+
     /// Whether a node with this default store and these resources can record the type's changes.
     pub(crate) fn check_history<'a>(
         &self,
@@ -224,6 +253,12 @@ impl GrainOptions {
         }
         Err(match (self.ownership, self.placement) {
             _ if self.versions.is_empty() => format!("it serves no version; {:?} is empty", self.versions),
+            _ if !(limits::MAX_DEADLINE..=limits::LONGEST_DEADLINE).contains(&self.max_deadline) => {
+                format!("a `max_deadline` of {:?}; give it a minute to an hour", self.max_deadline)
+            }
+            _ if self.turn_limit == Some(Duration::ZERO) => {
+                "a `turn_limit` of zero; give it a time, or `Duration::MAX` for no limit".into()
+            }
             (Ownership::Sharded { shards }, _) if !(1..=limits::SHARDS).contains(&shards) => {
                 format!("{shards} shards; give it 1 to {}", limits::SHARDS)
             }
@@ -279,7 +314,7 @@ pub enum EndReason {
     Operator,
     /// It moves to another node.
     Migrated,
-    /// The grain's code panicked.
+    /// The grain's code panicked, or its turn was stopped.
     Panicked,
     /// Its `activate` failed, or its state could not be loaded.
     ActivateFailed,

@@ -261,6 +261,11 @@ impl Activation {
         taken
     }
 
+    /// Whether all that waits in the system queue lets shared turns pass.
+    pub(crate) fn may_readers_pass(&self) -> bool {
+        self.inner.lock().cold.iter().flat_map(|cold| &cold.system).all(System::lets_readers_pass)
+    }
+
     pub(crate) fn no_more_readers(&self) {
         let mut inner = self.inner.lock();
         inner.cold().readers_since = None;

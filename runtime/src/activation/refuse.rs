@@ -44,6 +44,13 @@ impl Activation {
         self.host.deps.counters.tells_lost.add(1);
     }
 
+    /// Answers a call whose caller has gone. Its connection may still wait for that, to free the call's place (W14).
+    #[cold]
+    pub(crate) fn refuse_abandoned(&self, message: Box<Message>) {
+        self.host.deps.counters.calls_abandoned.add(1);
+        self.refuse(message, ErrorKind::DeadlineExceeded { blocker: None });
+    }
+
     fn follow(&self, message: &mut Message, error: PlatformError) -> Result<(), PlatformError> {
         if !error.kind().is_followed() {
             return Err(error);

@@ -1,5 +1,5 @@
-//! Looks after the messages that wait behind a long turn: drops those whose deadline has passed, and fails a call that
-//! closes a ring.
+//! Looks after the messages that wait behind a long turn: drops those whose deadline has passed or whose caller
+//! has gone, and fails a call that closes a ring. Its timer also has a turn look at its limit.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -56,6 +56,9 @@ impl Activation {
             }
         }
         self.look_later();
+        if self.host.turn_limit.is_some() {
+            self.wake_turn();
+        }
         // While threads are blocked, a run may wait long before its turn.
         let Some(blocker) = self.blocker().filter(|blocker| blocker.busy_for >= LONG_TURN || is_isolated())
         else {
@@ -72,6 +75,9 @@ impl Activation {
                 for message in self.take_where(&|header| header.deadline <= now) {
                     self.host.meter.expired.add(1);
                     self.refuse(message, ErrorKind::DeadlineExceeded { blocker: Some(blocker.to_string()) });
+                }
+                for message in self.take_where(&|header| header.trail.is_abandoned()) {
+                    self.refuse_abandoned(message);
                 }
                 self.break_ring(now).await;
             }),

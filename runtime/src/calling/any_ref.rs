@@ -67,7 +67,7 @@ impl AnyRef {
     }
 
     pub(super) fn with_deadline(self, limit: Duration) -> Self {
-        Self { limit_ns: nanos(limit.min(limits::MAX_DEADLINE)), ..self }
+        Self { limit_ns: nanos(self.binding.deps.deadlines.allow(self.binding.service.name, limit)), ..self }
     }
 
     pub(super) fn with_retries(&self) -> Self {

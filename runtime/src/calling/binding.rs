@@ -66,12 +66,20 @@ pub(crate) struct Binding {
     pub(crate) host: Option<Arc<dyn Deliver>>,
     pub(crate) ty: Result<GrainType, ErrorKind>,
     pub(crate) service: &'static ServiceTable,
+    /// Whether its host here wants to know of callers that have gone.
+    pub(crate) is_cancellable: bool,
 }
 
 impl Binding {
     /// The binding of a service that is not hosted here.
     fn foreign(deps: &Arc<Deps>, service: &'static ServiceTable) -> Self {
-        Self { deps: deps.clone(), host: None, ty: GrainType::of_service(service.name), service }
+        Self {
+            deps: deps.clone(),
+            host: None,
+            ty: GrainType::of_service(service.name),
+            service,
+            is_cancellable: false,
+        }
     }
 }
 

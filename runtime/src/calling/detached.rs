@@ -9,7 +9,7 @@ use bytes::Bytes;
 use millet_commit::{Try, rules::fault::Fault};
 use millet_core::{
     BoxFuture, CallError, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError,
-    RequestId, Sender, SessionId, limits,
+    RequestId, Sender, SessionId,
 };
 
 use super::{
@@ -80,7 +80,11 @@ impl Detached {
         context: Arc<Vec<(String, String)>>,
         within: Duration,
     ) -> Outcome {
-        let call = StoredCall { request, version: None, within: within.min(limits::MAX_DEADLINE) };
+        let call = StoredCall {
+            request,
+            version: None,
+            within: self.deps.deadlines.allow(to.0.ty.as_str(), within),
+        };
         self.call_stored(call, to, args, context).await
     }
 

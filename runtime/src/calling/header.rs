@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet_commit::{Retry, Try};
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, RequestId, envelope::no_context, limits};
 
-use super::receipt::Receipt;
+use super::{hangup::Hangup, receipt::Receipt};
 use crate::{
     backlog::{Charge, Weight},
     hooks::{
@@ -56,6 +56,7 @@ struct Parts {
     charge: Option<Arc<Charge>>,
     receipt: Option<Arc<Receipt>>,
     hooked: Option<Arc<HookedTurn>>,
+    hangup: Option<Arc<Hangup>>,
     /// Of a call that belongs to work which may run again.
     retry: Option<Arc<Retry>>,
     /// Of such a call, once its turn runs.
@@ -156,6 +157,21 @@ impl Trail {
         self.0.as_ref()?.hooked.as_ref()
     }
 
+    #[inline]
+    pub(crate) fn hangup(&self) -> Option<&Arc<Hangup>> {
+        self.0.as_ref()?.hangup.as_ref()
+    }
+
+    pub(crate) fn keep_hangup(&mut self, hangup: Arc<Hangup>) {
+        self.own().hangup = Some(hangup);
+    }
+
+    /// Whether its caller has gone, and its type has asked to know that.
+    #[inline]
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.hangup().is_some_and(|hangup| hangup.is_gone())
+    }
+
     fn own(&mut self) -> &mut Parts {
         Arc::make_mut(self.0.get_or_insert_default())
     }
@@ -223,6 +239,19 @@ impl Header {
     /// The header of a turn that has no caller: a timer, a continuation, `activate`.
     pub(crate) fn background(now: BootTime, request: RequestId) -> Self {
         Self::local(request, now, now.after(limits::DEFAULT_DEADLINE), Trail::default(), true)
+    }
+
+    /// What the second turn of a later answer keeps of this call. It has its own `request`, or its calls would get the ids
+    /// of the first turn's.
+    pub(crate) fn for_second_turn(&self, request: RequestId) -> Self {
+        let mut trail = Trail::new(self.trail.chain().clone(), self.trail.context().cloned());
+        self.trail.hangup().inspect(|hangup| trail.keep_hangup(Arc::clone(hangup)));
+        Self::local(request, self.sent, self.deadline, trail, self.one_way)
+    }
+
+    /// That turn begins. It has the time of any continuation, even if its caller has less.
+    pub(crate) fn resumed(self, now: BootTime) -> Self {
+        Self { sent: now, deadline: now.after(limits::DEFAULT_DEADLINE).max(self.deadline), ..self }
     }
 
     /// The header of a message that is made on this node.

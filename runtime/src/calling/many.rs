@@ -70,7 +70,7 @@ impl<S: Hosted> Many<S> {
 
     /// All calls together end after `limit`; as [`GrainRef::with_deadline`].
     pub fn with_deadline(mut self, limit: Duration) -> Self {
-        self.any.limit = limit.min(limits::MAX_DEADLINE);
+        self.any.limit = self.any.binding.deps.deadlines.allow(self.any.binding.service.name, limit);
         self
     }
 

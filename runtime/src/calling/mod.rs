@@ -4,7 +4,8 @@
 //!   their types.
 //! - `any_ref` sends a `message` with its `header` through a `binding`. `slot` packs the arguments, and `origin` is what a
 //!   nested call inherits.
-//! - A `reply` goes to a local caller's `answer` or to a `wire_reply`, and `wait` waits for it.
+//! - A `reply` goes to a local caller's `answer` or to a `wire_reply`, and `wait` waits for it. `hangup` says
+//!   that the caller has gone.
 //! - `tell` sends tells to other nodes, and `receipt` answers theirs.
 //! - `detached` calls from outside a turn, `many` calls several grains at once, and `routed` finds the key in the
 //!   arguments. `grains` makes references outside of any grain.
@@ -21,6 +22,7 @@ pub(crate) mod binding;
 pub(crate) mod detached;
 pub(crate) mod erased;
 pub(crate) mod grains;
+pub(crate) mod hangup;
 pub(crate) mod header;
 pub(crate) mod many;
 pub(crate) mod message;

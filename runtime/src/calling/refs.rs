@@ -35,8 +35,8 @@ impl<S: Hosted> GrainRef<S> {
         Self { any, _service: PhantomData }
     }
 
-    /// Calls made through the result end after `d` (at most [`MAX_DEADLINE`](millet_core::limits::MAX_DEADLINE), and at
-    /// most what is left to the turn they are made in).
+    /// Calls made through the result end after `d` (at most what is left to the turn they are made in). A time above
+    /// the type's [`max_deadline`](crate::GrainOptions::max_deadline()) is cut, with a warning.
     #[must_use]
     pub fn with_deadline(self, d: Duration) -> Self {
         Self::of(self.any.with_deadline(d))

@@ -94,6 +94,10 @@ impl AnyReply {
         Self(ReplyTo::Caller(to))
     }
 
+    pub(crate) fn wire(to: WireReply) -> Self {
+        Self(ReplyTo::Wire(to))
+    }
+
     /// Sends what `method` has returned.
     #[inline(always)]
     pub(crate) fn send<T: Send + 'static, E: Send + 'static>(

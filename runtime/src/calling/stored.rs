@@ -17,6 +17,12 @@ use crate::unwind::caught_now;
 #[doc(hidden)]
 #[inline]
 pub fn encode_stored_args<M: Method>(args: &M::Args) -> Result<Bytes, ErrorKind> {
+    const {
+        assert!(
+            !M::ANSWERS_LATER,
+            "a send, a reminder or a timer cannot call a method that answers later; start a stored task: see docs/tasks.md"
+        );
+    }
     readable(M::encode_args(args), read::<M>)
 }
 

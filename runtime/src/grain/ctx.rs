@@ -122,6 +122,15 @@ impl<G: Grain> Ctx<G> {
         self.any.deadline_left()
     }
 
+    /// Resolves when this call's caller waits no more: it has dropped the call or hung up, or its deadline has passed. The
+    /// future can move into a wait or into spawned work.
+    ///
+    /// It never resolves unless the type is [`cancellable`](GrainOptions::cancellable), nor in a turn that has no caller
+    /// or that Millet may retry.
+    pub fn cancelled(&self) -> impl Future<Output = ()> + Send + Sync + Unpin + use<G> {
+        self.any.cancelled()
+    }
+
     /// The request this turn serves, as its first caller numbered it. With `#[once(argument)]` it follows from grain,
     /// method and argument instead (T13).
     pub fn request_id(&self) -> RequestId {
@@ -243,6 +252,13 @@ impl AnyCtx {
                 }
             }
         })
+    }
+
+    fn cancelled(&self) -> Pin<Box<dyn Future<Output = ()> + Send + Sync>> {
+        match self.header.trail.hangup().cloned() {
+            Some(hangup) => Box::pin(async move { hangup.gone().await }),
+            None => Box::pin(std::future::pending()),
+        }
     }
 
     fn request_id(&self) -> RequestId {

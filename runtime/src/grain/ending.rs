@@ -158,6 +158,7 @@ impl AnyCtx {
     }
 
     async fn save_and_reply(&self, g: &mut dyn AnyGrain, reply: Replying, answer: Answer) {
+        self.note(Note::Storing);
         let method = &reply.facts.info;
         if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
@@ -340,6 +341,7 @@ impl AnyCtx {
 
     /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
     async fn wait_and_reply(&self, reply: Replying, answer: Answer) {
+        self.note(Note::Storing);
         let answer = if self.act.may_leave(self.header.deadline).await {
             answer
         } else {

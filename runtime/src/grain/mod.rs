@@ -1,6 +1,6 @@
 //! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`) and the `exclusive`
 //! wrapper. A turn can `send`, `save` early, `spawn` work, and set a `timer` or a `method_timer`. Generated code calls
-//! `complete`, and `ending` has the rules for that.
+//! `complete`, and `ending` has the rules for that. A method can answer `later`, after a `wait`.
 
 mod complete;
 pub(crate) mod create;
@@ -8,6 +8,7 @@ pub(crate) mod ctx;
 pub(crate) mod ending;
 pub(crate) mod exclusive;
 mod key;
+pub(crate) mod later;
 pub(crate) mod method_timer;
 pub(crate) mod place;
 mod save;
@@ -15,6 +16,7 @@ pub(crate) mod send;
 mod spawn;
 pub(crate) mod timer;
 mod upgrade;
+pub(crate) mod wait;
 
 use std::future::Future;
 

@@ -5,7 +5,10 @@ use millet_core::{BoxFuture, PlatformError};
 
 use crate::{
     Ctx, Grain, Persistent, Storable,
-    activation::{any_ctx::AnyCtx, any_grain::AnyGrain},
+    activation::{
+        any_ctx::{AnyCtx, Note},
+        any_grain::AnyGrain,
+    },
     state::{
         fields::fields,
         save_policy::{has_sent, save_now, wait_for_staged},
@@ -41,6 +44,7 @@ impl AnyCtx {
                 return Ok(());
             }
             self.note_act();
+            let _storing = Storing::begin(self);
             wait_for_staged(&**act).await?;
             if act.has_history() {
                 self.note_cause_in(state, act.does());
@@ -61,5 +65,21 @@ impl AnyCtx {
     #[cold]
     fn note_cause_in(&self, fields: Fields<'_>, method: &str) {
         self.act.active().note_cause(fields, Cause::of(method, self.header.trail.chain(), self.context()));
+    }
+}
+
+/// Keeps a turn from being stopped while it saves (W12).
+struct Storing<'a>(&'a AnyCtx);
+
+impl<'a> Storing<'a> {
+    fn begin(turn: &'a AnyCtx) -> Self {
+        turn.note(Note::Storing);
+        Self(turn)
+    }
+}
+
+impl Drop for Storing<'_> {
+    fn drop(&mut self) {
+        self.0.forget(Note::Storing);
     }
 }

@@ -68,7 +68,7 @@ impl HostedGrain {
         let (host, key) = (self.host.clone(), self.id.key.clone());
         let Accepted { number, mut heard } = host.order(&key, Task::Job(job))?;
         let ((guard, ended), (refuse, refused)) = (oneshot::channel(), oneshot::channel());
-        host.end_one(&key, &Arc::new(guard));
+        host.end_one(&key, &Arc::new(guard), false);
         let watch = async move {
             let begun = async {
                 let _dropped = ended.await;

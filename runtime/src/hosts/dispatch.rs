@@ -19,6 +19,7 @@ use crate::{
     backlog::{Charge, LIGHT_BYTES, Weight},
     calling::{
         binding::{Activate, Deliver, NotDelivered},
+        hangup::Hangup,
         header::{Header, Trail, with_entry},
         message::{FirstPoll, check_chain},
         receipt::Receipt,
@@ -51,9 +52,11 @@ pub(crate) fn dispatch(host: Arc<Host>, mut envelope: Envelope) -> BoxFuture<'st
     }
     let poll =
         if host.meter.is_short(envelope.method) { FirstPoll::Spawned } else { FirstPoll::Apart(pushed) };
-    match accept(&host, &mut envelope, pushed, tx.into(), None, poll) {
+    let (hangup, presence) = host.options.is_cancellable.then(Hangup::new).unzip();
+    match accept(&host, &mut envelope, pushed, tx.into(), None, hangup, poll) {
         Err((kind, _)) => failed(kind, &grain),
         Ok(()) => Box::pin(async move {
+            let _presence = presence;
             match hear(&host.deps, &mut rx, (pushed, deadline), || host.blocker(&grain.key)).await {
                 Ok(outcome) => outcome.map_err(|e| e.at(&grain)),
                 Err(kind) => fail(kind, &grain),
@@ -73,8 +76,12 @@ pub(crate) fn deliver(
 ) {
     let reply = WireReply::lane(lane, id);
     if envelope.one_way {
-        accept_tell(host, envelope, now, Receipt::new(reply, true), FirstPoll::With(runs));
-    } else if let Err((kind, reply)) = accept(host, &mut envelope, now, reply, None, FirstPoll::With(runs)) {
+        return accept_tell(host, envelope, now, Receipt::new(reply, true), FirstPoll::With(runs));
+    }
+    let watched = host.options.is_cancellable.then(Hangup::new);
+    let hangup = watched
+        .and_then(|(hangup, presence)| lane.keep_while_waiting(id, Box::new(presence)).then_some(hangup));
+    if let Err((kind, reply)) = accept(host, &mut envelope, now, reply, None, hangup, FirstPoll::With(runs)) {
         reply.send(Err(PlatformError::new(kind).into()));
     }
 }
@@ -90,7 +97,7 @@ fn accept_tell(host: &Host, mut envelope: Envelope, now: BootTime, receipt: Rece
         shared = Arc::new(receipt);
         (&*shared, Some(shared.clone()))
     };
-    match accept(host, &mut envelope, now, WireReply::nobody(), kept, poll) {
+    match accept(host, &mut envelope, now, WireReply::nobody(), kept, None, poll) {
         Ok(()) if receipt.is_deferred() => {}
         Ok(()) => receipt.confirm(),
         Err((kind, _)) => _ = receipt.refuse(&host.deps, &envelope.target, &kind.into()),
@@ -105,6 +112,7 @@ fn accept(
     sent: BootTime,
     reply: WireReply,
     receipt: Option<Arc<Receipt>>,
+    hangup: Option<Arc<Hangup>>,
     poll: FirstPoll<'_>,
 ) -> Result<(), (ErrorKind, WireReply)> {
     if envelope.method == WHO_WAITS {
@@ -141,6 +149,7 @@ fn accept(
     let mut trail = Trail::from_wire(chain, context);
     charge.into_iter().for_each(|charge| trail.keep_charge(charge));
     receipt.into_iter().for_each(|receipt| trail.keep_receipt(receipt));
+    hangup.into_iter().for_each(|hangup| trail.keep_hangup(hangup));
     let waited = Waited::default();
     message.header = Header { sent, deadline, request, trail, one_way, is_routed: true, waited, weight };
     host.deliver(&target.key, message, poll, Activate::Yes).map_err(|(why, message)| {

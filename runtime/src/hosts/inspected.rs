@@ -19,14 +19,19 @@ use crate::{
 
 impl Host {
     /// Asks a grain to end. False if it is not active, or has not begun.
-    pub(crate) fn end_one(&self, key: &Key, guard: &EndGuard) -> bool {
+    pub(crate) fn end_one(&self, key: &Key, guard: &EndGuard, is_forced: bool) -> bool {
         let end = System::End(EndReason::Operator, Some(guard.clone()));
-        self.catalog.find(key).is_some_and(|act| act.push_system(end))
+        let asked = self.catalog.find(key).filter(|act| act.push_system(end));
+        asked.iter().filter(|_| is_forced).for_each(|act| act.force());
+        asked.is_some()
     }
 
     /// Asks a grain to move. False as for `end_one`, and also if it is ending already.
-    pub(crate) fn move_one(&self, key: &Key, to: Destination) -> bool {
-        self.catalog.find(key).is_some_and(|act| act.push_system(System::Move(to)))
+    pub(crate) fn move_one(&self, key: &Key, to: Destination, work_until: BootTime) -> bool {
+        self.catalog.find(key).is_some_and(|act| match to.is_optional {
+            true => act.push_system(System::Move(to)),
+            false => act.push_after_work(System::Move(to), work_until),
+        })
     }
 
     pub(crate) fn release(&self, key: &Key) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` and `first_call` hand
 //! messages to activations, and `sweep` ends idle ones. `pool` picks workers. `inspected` and `ordered` serve operators,
-//! and `placed` serves placement.
+//! and `placed` serves placement. `revokes` decides whether a shard stays for now.
 
 mod commits;
 pub(crate) mod data;
@@ -13,6 +13,7 @@ pub(crate) mod inspected;
 pub(crate) mod ordered;
 pub(crate) mod placed;
 pub(crate) mod pool;
+pub(crate) mod revokes;
 pub(crate) mod sweep;
 
 use std::sync::Arc;
@@ -103,7 +104,8 @@ impl Host {
         }
     }
 
-    pub(crate) fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
+    /// Ends the activations of a shard, which must have happened by `until`.
+    pub(crate) fn close_shard(&self, shard: ShardId, grant: Grant, until: BootTime, guard: &EndGuard) {
         let Ownership::Sharded { shards } = self.options.ownership else { return };
         let shards = self.deps.owners.shard_count(&self.ty).unwrap_or(shards);
         let of_shard = |a: &Activation| match a.lease.get() {
@@ -111,11 +113,16 @@ impl Host {
             // Its claim may just have been granted: it ends before its first turn.
             None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
         };
-        self.end_where(&of_shard, EndReason::ShardMoved, guard);
+        // The shard's calls wait meanwhile, so work that has begun since `keeps_shard` gets little time.
+        let now = self.deps.clock.boottime();
+        let work_until = now.after(revokes::WINDOW.min(until.since(now) / 2));
+        let work_until = self.deps.owners.work_deadline().map_or(work_until, |leave| leave.min(work_until));
+        self.end_where(&of_shard, EndReason::ShardMoved, work_until, guard);
     }
 
-    pub(crate) fn end_all(&self, reason: EndReason, guard: &EndGuard) {
-        self.end_where(&|_| true, reason, guard);
+    /// Spawned work may go on until `work_until`.
+    pub(crate) fn end_all(&self, reason: EndReason, work_until: BootTime, guard: &EndGuard) {
+        self.end_where(&|_| true, reason, work_until, guard);
     }
 
     pub(crate) fn outranked(&self, key: &Key, grant: Grant) {
@@ -174,10 +181,16 @@ impl Host {
         (ended, dirty)
     }
 
-    fn end_where(&self, wanted: &dyn Fn(&Activation) -> bool, reason: EndReason, guard: &EndGuard) {
+    fn end_where(
+        &self,
+        wanted: &dyn Fn(&Activation) -> bool,
+        reason: EndReason,
+        work_until: BootTime,
+        guard: &EndGuard,
+    ) {
         for part in 0..PARTS {
             for act in self.catalog.pick(part, usize::MAX, wanted) {
-                act.push_system(System::End(reason, Some(guard.clone())));
+                act.push_after_work(System::End(reason, Some(guard.clone())), work_until);
             }
         }
     }

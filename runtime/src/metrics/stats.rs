@@ -22,6 +22,12 @@ pub struct Counters {
     pub tells_lost: Counter,
     /// See [`RuntimeStats::spawns_refused`].
     pub spawns_refused: Counter,
+    /// See [`RuntimeStats::work_dropped`].
+    pub work_dropped: Counter,
+    /// See [`RuntimeStats::turns_stopped`].
+    pub turns_stopped: Counter,
+    /// See [`RuntimeStats::calls_abandoned`].
+    pub calls_abandoned: Counter,
     /// See [`RuntimeStats::declined`].
     pub declined: Counter,
     /// See [`RuntimeStats::shed`].
@@ -47,6 +53,9 @@ impl Counters {
             dirty_dropped: self.dirty_dropped.get(),
             tells_lost: self.tells_lost.get(),
             spawns_refused: self.spawns_refused.get(),
+            work_dropped: self.work_dropped.get(),
+            turns_stopped: self.turns_stopped.get(),
+            calls_abandoned: self.calls_abandoned.get(),
             declined: self.declined.get(),
             shed: self.shed.get(),
             migrated_in: self.migrated_in.get(),
@@ -84,6 +93,8 @@ pub struct RuntimeStats {
     pub quarantined: u64,
     /// Bytes of the messages that wait now, in mailboxes or on their way to other nodes.
     pub mailbox_bytes: u64,
+    /// Calls that wait for a later answer now.
+    pub waits: u64,
     /// How many turns have started.
     pub turns: u64,
     /// Outputs (replies, calls, saves) that did not leave because their activation's lease had ended.
@@ -110,6 +121,14 @@ pub struct RuntimeStats {
     pub tells_lost: u64,
     /// Spawned work refused because too much of one activation was under way.
     pub spawns_refused: u64,
+    /// Spawned work and waits whose continuations never ran (W3).
+    pub work_dropped: u64,
+    /// Turns that were stopped at their limit, or by an operator's force (W12).
+    pub turns_stopped: u64,
+    /// Queued calls that did not start, because their callers had gone (W14).
+    pub calls_abandoned: u64,
+    /// Deadlines that were cut to their type's maximum (W5).
+    pub deadlines_cut: u64,
     /// Activations refused because the node was full.
     pub declined: u64,
     /// Idle activations that were ended early to make room.

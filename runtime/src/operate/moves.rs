@@ -30,8 +30,17 @@ impl Runtime {
     /// The part of a drain for grains that take their memory along. Returns how many are left at `until`.
     pub(crate) async fn drain_migrating(&self, until: BootTime) -> usize {
         let (deps, now) = (&self.deps, self.deps.clock.boottime());
-        // A node that stops keeps half of its time for saving those that have not moved.
-        let migrate_until = if deps.owners.departs() { now.after(until.since(now) / 2) } else { until };
+        // A node that stops keeps half of its time for saving those that have not moved. If any have spawned work, it
+        // halves the time that is left after that work.
+        let has_work = |grain: &GrainId| self.has_work_of(grain);
+        let from = deps
+            .owners
+            .work_deadline()
+            .filter(|_| self.migrating().iter().any(has_work))
+            .unwrap_or(now)
+            .max(now);
+        let migrate_until =
+            if deps.owners.departs() { from.after(until.since(from) / 2).min(until) } else { until };
         self.migrate_away(migrate_until).await;
         let left = self.migrating().len();
         if !deps.owners.departs() && (deps.owners.takes_grains() || deps.clock.boottime() >= until) {
@@ -46,6 +55,11 @@ impl Runtime {
             );
         }
         self.drain_types(true, until).await
+    }
+
+    fn has_work_of(&self, grain: &GrainId) -> bool {
+        let act = self.hosts.by_name.get(&grain.ty).and_then(|host| host.catalog.find(&grain.key));
+        act.is_some_and(|act| act.has_awaited_work(BootTime(0)))
     }
 
     fn migrating(&self) -> Vec<GrainId> {
@@ -64,10 +78,13 @@ impl Runtime {
             if let Some(to) =
                 deps.owners.elsewhere(&grain, &[]).filter(|_| !left.is_zero() && !deps.owners.takes_grains())
             {
-                self.migrate(&grain, to, left).await;
+                hand_over(&self.hosts.by_name[&grain.ty], &grain.key, to, left, MoveFor::Drain).await;
             }
         };
-        stream::iter(self.migrating()).for_each_concurrent(limits::MIGRATIONS, migrate).await;
+        // Those with work go last, because each keeps its place among the moves until its work is done.
+        let mut grains = self.migrating();
+        grains.sort_by_cached_key(|grain| self.has_work_of(grain));
+        stream::iter(grains).for_each_concurrent(limits::MIGRATIONS, migrate).await;
     }
 
     /// One round of evening out: if this node has more activations than others, it moves up to `most` leased grains to

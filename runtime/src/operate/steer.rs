@@ -44,14 +44,26 @@ impl Runtime {
     ///
     /// Cancel safety: dropping the future does not cancel the request.
     pub async fn deactivate(&self, grain: &GrainId, limit: Duration) -> Deactivated {
+        self.end_one(grain, limit, false).await
+    }
+
+    async fn end_one(&self, grain: &GrainId, limit: Duration, is_forced: bool) -> Deactivated {
         let Some(host) = self.hosts.by_name.get(&grain.ty) else { return Deactivated::NotActive };
         let until = self.deps.clock.boottime().after(limit);
         let mut found = false;
-        match self.ended(until, |guard| found = host.end_one(&grain.key, guard)).await {
+        match self.ended(until, |guard| found = host.end_one(&grain.key, guard, is_forced)).await {
             _ if !found => Deactivated::NotActive,
             0 => Deactivated::Ended,
             _ => Deactivated::Later,
         }
+    }
+
+    /// As [`deactivate`](Self::deactivate), but a turn that waits is stopped: its future is dropped, and the activation ends
+    /// as after a panic. It still waits for a commit, and for a turn that blocks its thread.
+    ///
+    /// Cancel safety: dropping the future does not cancel the request.
+    pub async fn force_deactivate(&self, grain: &GrainId, limit: Duration) -> Deactivated {
+        self.end_one(grain, limit, true).await
     }
 
     /// Ends the activation of a leased grain after its turn and gives its lease to session `to` in one step of the
@@ -82,7 +94,10 @@ impl Runtime {
     #[doc(hidden)]
     pub async fn empty_shards(&self, ty: &GrainType, until: BootTime) -> usize {
         let Some(host) = self.hosts.by_name.get(ty) else { return 0 };
-        self.ended(until, |guard| host.end_all(EndReason::ShardMoved, guard)).await
+        // The type's calls are paused meanwhile.
+        let now = self.deps.clock.boottime();
+        let work_until = now.after(until.since(now) / 2);
+        self.ended(until, |guard| host.end_all(EndReason::ShardMoved, work_until, guard)).await
     }
 
     /// Ends a grain's quarantine, or its backoff after a failed activation. False if it had neither.
@@ -96,6 +111,8 @@ impl Runtime {
 pub(super) enum MoveFor {
     /// An operator has asked for it.
     Request,
+    /// Its node leaves.
+    Drain,
     /// It evens out load.
     Balance,
     /// A call needs a version that this node does not serve.
@@ -112,7 +129,14 @@ pub(super) fn hand_over(
 ) -> impl Future<Output = Migrated> + Send + use<> {
     let (told, handed) = oneshot::channel();
     let (is_optional, is_for_version) = (why == MoveFor::Balance, why == MoveFor::Version);
-    let is_active = host.move_one(key, Destination { to, told, is_optional, is_for_version });
+    let now = host.deps.clock.boottime();
+    let work_until = match why {
+        MoveFor::Request | MoveFor::Balance => now,
+        MoveFor::Drain => host.deps.owners.work_deadline().unwrap_or(now),
+        // The call that needs the move must still run in the other half.
+        MoveFor::Version => now.after(limit / 2),
+    };
+    let is_active = host.move_one(key, Destination { to, told, is_optional, is_for_version }, work_until);
     async move {
         match tokio::time::timeout(limit, handed).await {
             _ if !is_active => Migrated::NotActive,

@@ -107,7 +107,7 @@ impl Runtime {
         let order = PendingOrder { host, key: &grain.key, number };
         // Every activation that starts from here on finds the order.
         let end = |guard: &_| {
-            let _is_active = host.end_one(&grain.key, guard);
+            let _is_active = host.end_one(&grain.key, guard, false);
         };
         let left = self.ended(until, end).await;
         if left == 0 {

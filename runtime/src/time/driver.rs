@@ -40,6 +40,10 @@ pub(crate) enum What {
     Sweep,
     /// Time to look at the messages that wait for an activation.
     Waiting,
+    /// A drain waits no longer for spawned work.
+    WorkDeadline,
+    /// An activation that was told of its node's leave is still there.
+    LeaveOver,
 }
 
 /// An entry of the wheel.

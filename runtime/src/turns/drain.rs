@@ -153,6 +153,10 @@ impl Drain {
                 batch.push_front(message);
                 return Due::End(why_lease_ended(act));
             }
+            if message.header.trail.is_abandoned() {
+                act.refuse_abandoned(message);
+                continue;
+            }
             if act.mark_turn(info.id, &mut message.header, now)
                 && let Some(hooks) = &act.host.hooks
                 && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)

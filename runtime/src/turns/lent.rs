@@ -117,7 +117,11 @@ impl LentGrain<'_> {
                     let (ctx, mut method) = (&ctx, write(&ctx, self.g, message));
                     self.has_panicked |=
                         ExclusiveTurn { ctx, method: method.as_mut(), around: around.as_deref(), name }.await;
-                    answer.try_recv().map_err(|_| unanswered())
+                    answer.try_recv().map_err(|_| match ctx.has(Note::Stopped) {
+                        // It has stored nothing. An unknown outcome would use up none of a message's tries.
+                        true => ErrorKind::Panicked { id: 0 },
+                        false => unanswered(),
+                    })
                 }
                 Ok(Err((kind, _))) => Err(kind),
                 Err(panic) => Err(ErrorKind::BadArgument { why: panic.in_hook("Deserialize") }),

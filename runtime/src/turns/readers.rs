@@ -1,13 +1,14 @@
 //! Shared turns: they overlap one another on the run's one task, and never an exclusive turn.
 
 use std::{
+    collections::BTreeMap,
     future::poll_fn,
     pin::Pin,
     sync::Arc,
     task::{Poll, Waker},
 };
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt as _, StreamExt, stream::FuturesUnordered};
 use millet_core::limits;
 
 use super::turn::{Read, read_turn, refuse};
@@ -21,7 +22,7 @@ const OPEN_READERS: usize = 1024;
 /// How many shared turns may join in one poll before the run yields.
 const BUDGET: usize = limits::TURN_BUDGET as usize;
 
-/// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked. The first, `lead`, is polled
+/// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked or was stopped. The first, `lead`, is polled
 /// in place, because most end without waiting and then none can join. `batch` is the run's current batch.
 pub(crate) async fn readers(
     act: &Arc<Activation>,
@@ -36,11 +37,14 @@ pub(crate) async fn readers(
     act.return_to_mailbox(batch);
     act.note_readers();
     let mut leads = true;
-    let mut open = FuturesUnordered::new();
+    let (mut open, mut begun) = (FuturesUnordered::new(), Begun::default());
+    let now_ms = || act.host.deps.ms(act.host.deps.clock.boottime());
+    let lead_number = begun.add(act.does(), now_ms());
     poll_fn(|cx| {
         let mut joined = 0;
         if leads && let Poll::Ready(ended) = lead.as_mut().poll(cx) {
             leads = false;
+            begun.open.remove(&lead_number);
             panicked |= ended.panicked;
             if ended.wakes_a_lane && !open.is_empty() {
                 // Let the connection task send the reply first, as between exclusive turns.
@@ -50,7 +54,8 @@ pub(crate) async fn readers(
         }
         loop {
             match open.poll_next_unpin(cx) {
-                Poll::Ready(Some(Read { panicked: also, wakes_a_lane })) => {
+                Poll::Ready(Some((Read { panicked: also, wakes_a_lane }, number))) => {
+                    begun.open.remove(&number);
                     panicked |= also;
                     if wakes_a_lane && (leads || !open.is_empty()) {
                         cx.waker().wake_by_ref();
@@ -59,14 +64,20 @@ pub(crate) async fn readers(
                 }
                 Poll::Ready(None) if !leads => return Poll::Ready(()),
                 Poll::Ready(None) | Poll::Pending => {
+                    if begun.stops(act, cx.waker()) {
+                        panicked = true;
+                        return Poll::Ready(());
+                    }
                     let room = OPEN_READERS.saturating_sub(open.len() + usize::from(leads));
-                    let joining = join(act, room, !panicked, cx.waker());
+                    let joining = join(act, room, !panicked && begun.admits_more(act), cx.waker());
                     if joining.is_empty() {
                         return Poll::Pending;
                     }
                     joined += joining.len();
+                    let since_ms = now_ms();
                     for message in joining {
-                        open.push(read_turn(act, g, message));
+                        let number = begun.add(message.info.name, since_ms);
+                        open.push(read_turn(act, g, message).map(move |read| (read, number)));
                     }
                     if joined >= BUDGET {
                         // Yield, so that earlier turns and this thread's other tasks are polled.
@@ -82,6 +93,40 @@ pub(crate) async fn readers(
     panicked
 }
 
+/// The shared turns that have begun, by their numbers.
+#[derive(Default)]
+struct Begun {
+    /// Method and start of those that have not ended.
+    open: BTreeMap<u64, (&'static str, u32)>,
+    count: u64,
+    /// How many had begun when system work began to wait.
+    before_system_work: Option<u64>,
+}
+
+impl Begun {
+    fn add(&mut self, method: &'static str, since_ms: u32) -> u64 {
+        self.count += 1;
+        self.open.insert(self.count, (method, since_ms));
+        self.count
+    }
+
+    /// Whether new turns may join. They pass a timer only while a turn runs that the timer must wait for anyway. So it
+    /// waits for two turns in a row at most.
+    fn admits_more(&mut self, act: &Activation) -> bool {
+        if !act.flags.has(Flag::System) {
+            return true;
+        }
+        let last = *self.before_system_work.get_or_insert(self.count);
+        self.open.first_key_value().is_some_and(|(oldest, _)| *oldest <= last) && act.may_readers_pass()
+    }
+
+    /// Whether all stop, because the oldest is at its limit (W12). The activation would end after them anyway.
+    fn stops(&self, act: &Arc<Activation>, waker: &Waker) -> bool {
+        let Some((_, &(method, since_ms))) = self.open.first_key_value() else { return false };
+        act.why_to_stop(waker, |_| since_ms).inspect(|why| act.note_stopped(method, why)).is_some()
+    }
+}
+
 /// The shared messages that may join the running turns: those ahead of the first exclusive message, and re-entrant calls,
 /// which would deadlock behind it. `all` is false after a panic: then only re-entrant calls join, or the running turns
 /// would never end. If the result is empty, `waker` is registered for the next message.
@@ -95,6 +140,7 @@ fn join(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) -> Vec<Box
         while let Some(mut message) = taken.next() {
             let now = act.host.deps.clock.boottime();
             match act.lease_status_at(now).admits(now, message.header.deadline) {
+                Ok(()) if message.header.trail.is_abandoned() => act.refuse_abandoned(message),
                 Ok(()) => {
                     let info = message.info;
                     if act.mark_turn(info.id, &mut message.header, now)
@@ -126,7 +172,7 @@ fn take_readers(act: &Arc<Activation>, room: usize, all: bool, waker: &Waker) ->
     let shared = |m: &Message| m.info.shared;
     let reentrant =
         |m: &Message| shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key);
-    let all = all && !act.flags.has(Flag::System) && !act.flags.has(Flag::EndAfterTurn);
+    let all = all && !act.flags.has(Flag::EndAfterTurn);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();
         while all && joining.len() < room && returned.front().is_some_and(|m| shared(m)) {

@@ -33,6 +33,13 @@ const AHEAD: usize = 16;
 pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
+        if item.is_of_a_drain() && items.iter().any(System::is_result) && act.ends_after_work() {
+            items.push_back(item);
+            continue;
+        }
+        let Some(item) = (if item.is_of_a_drain() { act.put_aside(item) } else { Some(item) }) else {
+            continue;
+        };
         if item.is_optional_end() && items.iter().any(|other| !other.is_optional_end()) {
             // It goes last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
@@ -92,10 +99,10 @@ async fn system_item(
             answer_panic(act, panic, "(spawned work)");
             Err(EndReason::Panicked)
         }
-        System::Continue(work) => {
+        System::Continue(work, call) => {
             settled(act).await?;
             let now = may_start(act).await?;
-            background_turn(act, g, now, work).await
+            background_turn(act, g, now, call, work).await
         }
         System::Lend => lend(act, g, has_more).await,
         System::Tick(id) => timer_turn(act, g, id).await,
@@ -112,24 +119,32 @@ pub(super) async fn timer_turn(
     settled(act).await?;
     let now = may_start(act).await?;
     let Some(due) = act.timer_due(id) else { return Ok(()) };
-    let turn = background_turn(act, g, now, |g, ctx| (due.fire)(g, ctx)).await;
+    let turn = background_turn(act, g, now, None, |g, ctx| (due.fire)(g, ctx)).await;
     let panicked = act.rearm(id, due).is_some_and(|fire| drop_caught(act, fire));
     if panicked { turn.and(Err(EndReason::Panicked)) } else { turn }
 }
 
-/// Runs the turn of a timer or continuation, and saves what it changed. The entry check passed at `now`.
+/// Runs the turn of a timer or continuation, and saves what it changed. The entry check passed at `now`. `call` is
+/// that of a later answer.
 async fn background_turn(
     act: &Arc<Activation>,
     g: &mut dyn AnyGrain,
     now: BootTime,
+    call: Option<Box<Header>>,
     work: impl for<'a> FnOnce(&'a mut dyn AnyGrain, &'a AnyCtx) -> BoxFuture<'a, ()> + Send,
 ) -> Result<(), EndReason> {
     act.mark_background(now);
-    let ctx = AnyCtx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
+    let header = match call {
+        Some(call) => call.resumed(now),
+        None => Header::background(now, act.host.deps.fresh_request()),
+    };
+    let ctx = AnyCtx::new(act.clone(), header, false);
     // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
-    let ran = ctx.as_turn(pin!(caught(async { work(g, &ctx).await }))).await;
+    let ran = ctx
+        .limited(ctx.as_turn(pin!(caught(async { work(g, &ctx).await }))), "(timer or continuation)")
+        .await;
     act.between_turns();
-    if let Err(panic) = ran {
+    if let Err(panic) = ran.ok_or(EndReason::Panicked)? {
         answer_panic(act, panic, "(timer or continuation)");
         return Err(EndReason::Panicked);
     }

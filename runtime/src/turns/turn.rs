@@ -70,10 +70,7 @@ pub(crate) fn has_panicked(ctx: &AnyCtx, ended: Result<(), Panic>, name: &'stati
 
 #[cold]
 fn note_panic(ctx: &AnyCtx, panic: Panic, name: &'static str) {
-    // One piece of stored work counts as one panic at most (T16).
-    if ctx.is_stored_work() || ctx.running().is_some_and(|running| running.has_failed_before()) {
-        ctx.activation().flags.set(Flag::Excused);
-    }
+    ctx.excuse_stored_work();
     let act = ctx.activation();
     // The panic of a marked call is counted where the call was handed over.
     if !ctx.is_lent() || ctx.is_stored_work() {
@@ -112,7 +109,7 @@ pub(super) fn write<'a>(
     }
 }
 
-/// Polls the method of an exclusive turn; true if it has panicked. It is no `async fn`, whose state would cost as much as
+/// Polls the method of an exclusive turn; true if it has panicked or is stopped. It is no `async fn`, whose state would cost as much as
 /// a short method.
 pub(super) struct ExclusiveTurn<'a> {
     pub(super) ctx: &'a AnyCtx,
@@ -135,10 +132,14 @@ impl Future for ExclusiveTurn<'_> {
                 Pin::new(&mut method).poll(cx)
             }
         };
-        polled.map(|ended| {
-            ctx.release_references(true);
-            has_panicked(ctx, ended, self.name)
-        })
+        match polled {
+            Poll::Ready(ended) => {
+                ctx.release_references(true);
+                Poll::Ready(has_panicked(ctx, ended, self.name))
+            }
+            Poll::Pending if ctx.stops(cx.waker(), self.name) => Poll::Ready(true),
+            Poll::Pending => Poll::Pending,
+        }
     }
 }
 

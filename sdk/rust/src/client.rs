@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Calls a method of a grain and waits for its end, at most `deadline` (itself at most
-    /// [`limits::MAX_DEADLINE`]). Within that time it repeats a `#[once]` or `#[idempotent]` method through
+    /// [`limits::MAX_DEADLINE`], unless the type allows more and the call is not repeated). Within that time it repeats a `#[once]` or `#[idempotent]` method through
     /// a failover (docs/requests.md).
     ///
     /// # Errors
@@ -318,7 +318,7 @@ impl Inner {
     }
 
     async fn send(&self, mut outgoing: Outgoing, deadline: Duration, may_repeat: bool) -> Outcome {
-        let mut left = deadline.min(limits::MAX_DEADLINE);
+        let mut left = deadline.min(if may_repeat { limits::MAX_DEADLINE } else { limits::LONGEST_DEADLINE });
         let (end, mut tries, mut is_repeat) = (now() + left, Tries::new(outgoing.request), false);
         loop {
             let result = self.send_raw(&outgoing, left).await;
@@ -364,7 +364,7 @@ impl Inner {
     }
 
     async fn send_raw(&self, outgoing: &Outgoing, deadline: Duration) -> Result<Bytes, Failure> {
-        let deadline = deadline.min(limits::MAX_DEADLINE);
+        let deadline = deadline.min(limits::LONGEST_DEADLINE);
         let end = now() + deadline;
         let sent = AtomicBool::new(false);
         match tokio::time::timeout_at(end, self.attempts(outgoing, end, &sent)).await {

@@ -56,6 +56,8 @@ pub use millet_macros::event;
 pub use millet_macros::grain;
 /// What a periodic timer does with ticks that are overdue.
 pub use millet_runtime::LateTicks;
+/// What a method returns that answers after a wait: `ctx.later(wait, then)`.
+pub use millet_runtime::Later;
 /// What the hooks of a migration fill and read.
 pub use millet_runtime::PackedMemory;
 /// What `ctx.timer` returns: it cancels the timer.

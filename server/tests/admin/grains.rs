@@ -223,7 +223,7 @@ async fn a_blocked_grain_is_found_and_says_what_blocks_it() {
     assert!(shown.notes[0].contains("busy"), "{:?}", shown.notes);
     let options =
         Some(WriteOptions { timeout_ms: 2000, operation_id: "end-1".into(), ..WriteOptions::default() });
-    let ask = DeactivateGrainRequest { name: name(), options };
+    let ask = DeactivateGrainRequest { name: name(), options, force: false };
     let late = async || {
         // Under way still, or over: what it said in the end is the error.
         client.clone().deactivate_grain(ask.clone()).await.err()
@@ -423,7 +423,7 @@ async fn a_grain_that_is_deactivated_under_calls_loses_and_doubles_none() {
     let cluster = Cluster::start().await;
     let mut client = client(&cluster.nodes[1]).await;
     let name = || named("test.Counter", 1);
-    let ask = |options| DeactivateGrainRequest { name: name(), options };
+    let ask = |options| DeactivateGrainRequest { name: name(), options, force: false };
     let nothing = client.deactivate_grain(ask(once("end-0"))).await.expect("done").into_inner();
     assert!(nothing.result.expect("a result").steps[0].contains("held by nobody"));
     let callers = Callers::of(&cluster, 1);

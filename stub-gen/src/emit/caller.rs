@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
-use super::{Whole, allow, deprecated, docs, method_type, returns};
+use super::{Whole, allow, deprecated, docs, later, method_type, returns};
 use crate::formerly::Names;
 use crate::ir::{Args, ClientMark, Encoding, KeyKind, Method, method_id};
 use crate::marks::{Once, Transaction};
@@ -234,6 +234,8 @@ fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
             const IS_IDEMPOTENT_READ: bool = true;
         )
     });
+    let answers_later =
+        later::answered(i, m).map(|answered| quote!(const ANSWERS_LATER: bool = #answered::IS_LATER;));
     quote! {
         impl #root::rt::Method for #ty {
             type Service = #marker;
@@ -247,6 +249,7 @@ fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
                 idempotent: #idempotent,
             };
             #idempotent_read
+            #answers_later
             #codec
         }
         assert!(<#ty as #root::rt::Method>::INFO.id.0 == #id, "the method id of the generator and of the platform differ");

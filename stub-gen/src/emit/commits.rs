@@ -3,7 +3,7 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 
-use super::{Whole, caller::parameters, docs, method_type};
+use super::{Whole, caller::parameters, docs, later, method_type};
 use crate::{
     formerly::Names,
     ir::Args,
@@ -19,10 +19,11 @@ pub(super) fn sender(i: &Whole<'_>) -> TokenStream {
     let methods = i.methods.iter().filter(|m| !i.overlaps(m) && !only_joins(m)).map(|m| {
         let (function, ty, docs, (params, args)) =
             (&m.function, method_type(i, m), docs(&m.docs), parameters(i, m));
+        let bound = later::bound_of_sender(i, m);
         quote! {
             #docs
             #[inline]
-            #vis fn #function(&self #params) -> ::core::result::Result<(), #root::rt::PlatformError> {
+            #vis fn #function(&self #params) -> ::core::result::Result<(), #root::rt::PlatformError> #bound {
                 self.0.send::<#ty>(#args)
             }
         }

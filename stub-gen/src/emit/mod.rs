@@ -4,6 +4,7 @@
 mod caller;
 mod commits;
 mod host;
+mod later;
 mod returns;
 mod signatures;
 

@@ -7,7 +7,7 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::{Type, spanned::Spanned as _};
 
-use super::{Whole, allow, method_type};
+use super::{Whole, allow, later, method_type};
 use crate::{ir::Method, spelling};
 
 /// The name of the method's `Form`, if it is in a `#[grain]` block.
@@ -15,23 +15,34 @@ pub(super) fn form(i: &Whole<'_>, m: &Method) -> Option<Ident> {
     i.details.returned_by(m).map(|_| format_ident!("__{}{}Form", i.marker, m.marker))
 }
 
+/// The return type of a method in a `#[grain]` block. Of one that answers later, it is the type of the answer.
+fn written(i: &Whole<'_>, m: &Method) -> Option<Type> {
+    match later::answered(i, m) {
+        Some(answered) => Some(syn::parse_quote!(#answered::Answer)),
+        None => i.details.returned_by(m).cloned(),
+    }
+}
+
 /// Declares [`form`].
 pub(super) fn declare_form(i: &Whole<'_>, m: &Method) -> Option<TokenStream> {
-    let (root, name, written, allow) = (&i.root, form(i, m)?, i.details.returned_by(m)?, allow());
+    let (root, name, written, allow) = (&i.root, form(i, m)?, &written(i, m)?, allow());
+    let (spelled, later) = (i.details.returned_by(m)?, later::declare(i, m));
     let module = quote!(#root::rt::codec::returned);
-    let of_result = if spelling::is_named_result(written) || i.streams(m) {
-        quote!(#module::FLAT)
-    } else if i.details.marks_of(m).is_some_and(|marks| marks.transaction.is_some()) {
-        quote!(#module::NESTED_TRANSACTION)
-    } else {
-        quote!(#module::NESTED)
-    };
+    let of_result =
+        if spelling::is_named_result(spelling::inside_later(spelled).unwrap_or(spelled)) || i.streams(m) {
+            quote!(#module::FLAT)
+        } else if i.details.marks_of(m).is_some_and(|marks| marks.transaction.is_some()) {
+            quote!(#module::NESTED_TRANSACTION)
+        } else {
+            quote!(#module::NESTED)
+        };
     let (is_result, passes) = (probe(i, written, &quote!(__Probe::IS_RESULT)), passes_errors(i, written));
     let number = match m.error {
         Some(_) => of_result,
         None => quote!(#module::form(#is_result, #passes, #of_result)),
     };
     Some(quote! {
+        #later
         #allow
         #[allow(non_camel_case_types, unused_parens)]
         type #name = #module::Form<{ #number }>;
@@ -55,7 +66,7 @@ fn probe(i: &Whole<'_>, written: &Type, fact: &TokenStream) -> TokenStream {
 
 /// `<Form as Returns<Written>>`.
 fn returns(i: &Whole<'_>, m: &Method) -> Option<TokenStream> {
-    let (root, form, written) = (&i.root, form(i, m)?, i.details.returned_by(m)?);
+    let (root, form, written) = (&i.root, form(i, m)?, written(i, m)?);
     Some(quote!(<#form as #root::rt::codec::returned::Returns<#written>>))
 }
 
@@ -97,7 +108,7 @@ pub(super) fn run(i: &Whole<'_>, m: &Method, call: &TokenStream, is_shared: bool
         true => (quote!(), quote!(complete_shared), quote!(complete_shared_passing)),
         false => (quote!(g,), quote!(complete), quote!(complete_passing)),
     };
-    let Some((returns, written)) = returns(i, m).zip(i.details.returned_by(m)) else {
+    let Some((returns, written)) = returns(i, m).zip(written(i, m)) else {
         let complete = match contract_passes_errors(m) {
             true => quote!(ctx.#passing(#grain reply, result.map_err(#root::rt::passed::Passed::split))),
             false => quote!(ctx.#plain(#grain reply, result)),
@@ -108,23 +119,36 @@ pub(super) fn run(i: &Whole<'_>, m: &Method, call: &TokenStream, is_shared: bool
             #complete.await;
         };
     };
-    let passes = passes_errors(i, written);
-    // Both conditions are constants. The block keeps `returned` out of the turn's future.
-    quote! {
-        let ending = {
-            let returned = #call;
-            let reply =
-                if #returns::IS_NESTED && #returns::is_nested_err(&returned) { ctx.note_err(reply) } else { reply };
-            if const #passes {
-                let result = #returns::answer(returned);
-                #held
-                ctx.#passing(#grain reply, result)
+    let passes = passes_errors(i, &written);
+    // Both conditions are constants.
+    let end = quote! {
+        let reply =
+            if #returns::IS_NESTED && #returns::is_nested_err(&returned) { ctx.note_err(reply) } else { reply };
+        if const #passes {
+            let result = #returns::answer(returned);
+            #held
+            ctx.#passing(#grain reply, result)
+        } else {
+            let result = #returns::result(returned);
+            #held
+            ctx.#plain(#grain reply, result)
+        }
+    };
+    let ending = match (later::answered(i, m), later::refusal(i, m)) {
+        (None, _) => quote!(let returned = #call; #end),
+        (Some(answered), Some(_)) => quote!(let returned = #answered::at_once(#call); #end),
+        (Some(answered), None) => quote! {
+            if let ::core::option::Option::Some(error) = ctx.refusal_of_wait().filter(|_| #answered::IS_LATER) {
+                ctx.complete_passing(g, reply, ::core::result::Result::Err(#root::rt::CallError::Platform(error)))
             } else {
-                let result = #returns::result(returned);
-                #held
-                ctx.#plain(#grain reply, result)
+                let later = #answered::later(#call);
+                ctx.complete_later(g, reply, later, |g, ctx, reply, returned| { #end })
             }
-        };
+        },
+    };
+    // The block keeps `returned` out of the turn's future.
+    quote! {
+        let ending = { #ending };
         ending.await;
     }
 }
@@ -138,7 +162,7 @@ fn hold_reply(i: &Whole<'_>, m: &Method) -> TokenStream {
                 reply,
                 ctx.deadline_left(),
                 |reply: #root::rt::Reply<#ty>, page| reply.send(::core::result::Result::Ok(page)),
-                |timer| { ctx.spawn(timer, |_, _, ()| ()); },
+                |timer| { ctx.spawn_unawaited(timer); },
             ).unwrap_or_else(#root::rt::Reply::nobody),
             ::core::result::Result::Err(_) => reply,
         };

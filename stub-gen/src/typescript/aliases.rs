@@ -21,6 +21,12 @@ pub(super) struct Scoped<'a> {
 }
 
 impl<'a> Scoped<'a> {
+    /// The `T` of Millet's `Later<T>`, or else this type.
+    pub(super) fn answer(self, items: &'a Items) -> Self {
+        let is_own = self.expand(items).is_none_or(|(path, _)| items.types.contains_key(&path));
+        Self { ty: spelling::inside_later(self.ty).filter(|_| !is_own).unwrap_or(self.ty), ..self }
+    }
+
     /// The `T` of a `Result<T, E>` whose two sides clients get apart.
     pub(super) fn success(&self, items: &'a Items) -> Option<Self> {
         let is_foreign = |path: &FullPath, names: &[&str]| {

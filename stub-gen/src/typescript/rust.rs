@@ -81,6 +81,7 @@ impl<'a> Shapes<'a> {
 
     fn route(mut self, method: Method, details: &Details) -> Route {
         let written = Scoped { ty: &method.result, module: self.module, parameters: Default::default() };
+        let written = if method.error.is_none() { written.answer(self.items) } else { written };
         let success = written.success(self.items).filter(|_| method.error.is_none());
         let result = self.scoped(&success.unwrap_or(written));
         self.direction = Direction::Input;

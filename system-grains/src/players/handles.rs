@@ -137,8 +137,7 @@ impl<'a> Client<'a> {
         &self,
         within: Duration,
     ) -> impl Future<Output = Result<LaterReply<M>, PlatformError>> + Send + use<M> {
-        let connection = self.entry(context::CONNECTION).and_then(ConnectionId::parse);
-        let call = connection.zip(self.entry(context::REPLY).and_then(|call| call.parse().ok()));
+        let call = super::later::call_of(self.context);
         let calls = self.calls.clone();
         async move { LaterReply::announce(&calls.out, call, within, calls.left()).await }
     }

@@ -1,13 +1,16 @@
 //! A reply that a client gets after its call's turn has ended. The gateway keeps the call open meanwhile.
+//!
+//! A grain sends it by hand through a [`LaterReply`]. For a method that returns a `Later`, the runtime does, through [`defer`].
 
 use std::{marker::PhantomData, time::Duration};
 
-use millet_core::{ErrorKind, Method, PlatformError, Service};
+use futures::FutureExt as _;
+use millet_core::{BoxFuture, ErrorKind, Method, Outcome, PlatformError, Service};
 use millet_edge::{
     limits,
-    protocol::{ConnectionId, Later, LaterStep, NotTaken},
+    protocol::{ConnectionId, Later, LaterStep, NotTaken, context},
 };
-use millet_runtime::Detached;
+use millet_runtime::{Detached, later::Forward};
 use serde::{Deserialize, Serialize};
 
 use crate::players::ask_gateway;
@@ -75,9 +78,48 @@ impl<M: Method> LaterReply<M> {
         within: Duration,
     ) -> Result<Result<(), NotTaken>, PlatformError> {
         let route = format!("{}.{}", <M::Service as Service>::NAME, M::INFO.name);
-        let request = Later { number: self.connection.number, call: self.call, route, step };
-        Ok(ask_gateway(out, self.connection.gateway, &request, within).await?.unwrap_or(Err(NotTaken::Gone)))
+        ask(out, (self.connection, self.call), route, step, within).await
     }
+}
+
+/// The connection and the number of the client's call that has this context.
+pub(crate) fn call_of(entries: &[(String, String)]) -> Option<(ConnectionId, u64)> {
+    let entry = |name| entries.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str());
+    ConnectionId::parse(entry(context::CONNECTION)?).zip(entry(context::REPLY)?.parse().ok())
+}
+
+/// The runtime's [`Relay`](millet_runtime::later::Relay). If the gateway refuses, the call stays an ordinary one.
+pub(crate) fn defer(
+    out: Detached,
+    entries: &[(String, String)],
+    route: String,
+    within: Duration,
+) -> Option<BoxFuture<'static, Option<Forward>>> {
+    let call = call_of(entries)?;
+    let step = LaterStep::Defer { within_ms: within.as_millis().try_into().unwrap_or(u64::MAX) };
+    Some(Box::pin(async move {
+        ask(&out, call, route.clone(), step, limits::CALL_DEADLINE).await.ok()?.ok()?;
+        Some(Box::new(move |outcome| forward(out, call, route, outcome).boxed()) as Forward)
+    }))
+}
+
+async fn forward(out: Detached, call: (ConnectionId, u64), route: String, outcome: Outcome) {
+    // The protocol has no later reply for an error of the platform. The client gets `no_reply` at once.
+    let step = outcome.try_into().map_or(LaterStep::Defer { within_ms: 0 }, LaterStep::Reply);
+    if let Err(error) = ask(&out, call, route.clone(), step, limits::CALL_DEADLINE).await {
+        tracing::warn!(route, %error, "a later answer may not have reached its client's gateway");
+    }
+}
+
+async fn ask(
+    out: &Detached,
+    (connection, call): (ConnectionId, u64),
+    route: String,
+    step: LaterStep,
+    within: Duration,
+) -> Result<Result<(), NotTaken>, PlatformError> {
+    let request = Later { number: connection.number, call, route, step };
+    Ok(ask_gateway(out, connection.gateway, &request, within).await?.unwrap_or(Err(NotTaken::Gone)))
 }
 
 impl<M> Clone for LaterReply<M> {

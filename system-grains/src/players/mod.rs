@@ -47,7 +47,7 @@ pub use handles::{Client, ClientCtx, RoomHandle, RoomSender, UserHandle};
 pub use later::LaterReply;
 use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context, world::Spawner};
 use millet_edge::{budget::Budget, protocol::Request};
-use millet_runtime::{Detached, RuntimeBuilder};
+use millet_runtime::{Detached, RuntimeBuilder, later::Relay};
 pub use missed::MissedPushes;
 pub use outlet::Published;
 pub use parts::Parts;
@@ -87,7 +87,7 @@ impl Shared {
     /// As [`install`], with this resource.
     #[doc(hidden)]
     pub fn install(self, builder: RuntimeBuilder) -> RuntimeBuilder {
-        builder.grain::<User>().grain::<Room>().resource(self)
+        builder.grain::<User>().grain::<Room>().resource(self).resource(Relay(later::defer))
     }
 }
 

@@ -53,12 +53,12 @@ pub(super) async fn deactivate(
     let grain = admin.grain_named(message.name)?;
     let unchanged_since = asking.options.if_revision;
     if asking.options.dry_run {
-        let plan = deactivation(admin, &grain, unchanged_since).await?;
+        let plan = deactivation(admin, &grain, unchanged_since, message.force).await?;
         return admin.planned(&asking, plan.steps());
     }
     let (mine, limit) = (admin.clone(), limit_of(&asking));
     let write = async move {
-        match deactivation(&mine, &grain, unchanged_since).await? {
+        match deactivation(&mine, &grain, unchanged_since, message.force).await? {
             Plan::Nothing(why) => Ok(vec![why]),
             Plan::Ask { node, act, steps } => {
                 let said = mine.tell(&node, limit, act, unchanged_since).await?;
@@ -176,13 +176,19 @@ async fn quarantines(admin: &Admin, grain: &GrainId) -> Result<Vec<String>, Stat
     Ok(if steps.is_empty() { vec![format!("nothing: {grain} is in quarantine nowhere")] } else { steps })
 }
 
-async fn deactivation(admin: &Admin, grain: &GrainId, unchanged_since: u64) -> Result<Plan, Status> {
+async fn deactivation(
+    admin: &Admin,
+    grain: &GrainId,
+    unchanged_since: u64,
+    force: bool,
+) -> Result<Plan, Status> {
     let Some((_, node)) = held(admin, grain, unchanged_since).await? else {
         return Ok(Plan::Nothing(format!("{grain} is held by nobody: it is not active")));
     };
-    let step = format!("the activation of {grain} on {} ends after its turn, saved", node.node.name);
+    let how = if force { "now: a turn that waits is stopped, unsaved" } else { "after its turn, saved" };
+    let step = format!("the activation of {grain} on {} ends {how}", node.node.name);
     let then = "what waits for it goes to the next activation".to_owned();
-    let act = Act::Deactivate(inspect_act_request::Deactivate { name: Some(name_of(grain)) });
+    let act = Act::Deactivate(inspect_act_request::Deactivate { name: Some(name_of(grain)), force });
     Ok(Plan::Ask { node, act, steps: vec![step, then] })
 }
 

@@ -50,7 +50,7 @@ pub(super) async fn act(
         Some(Act::Deactivate(act)) => {
             let grain = admin.grain_named(act.name)?;
             admin.unless_granted_after(&grain, since)?;
-            deactivate(admin, &grain, limit).await
+            deactivate(admin, &grain, limit, act.force).await
         }
         Some(Act::Migrate(act)) => {
             let grain = admin.grain_named(act.name)?;
@@ -66,8 +66,19 @@ pub(super) async fn act(
     }
 }
 
-async fn deactivate(admin: &Admin, grain: &GrainId, limit: Duration) -> Result<InspectActResponse, Status> {
-    let (done, text) = match admin.runtime()?.deactivate(grain, limit).await {
+async fn deactivate(
+    admin: &Admin,
+    grain: &GrainId,
+    limit: Duration,
+    force: bool,
+) -> Result<InspectActResponse, Status> {
+    let runtime = admin.runtime()?;
+    let ended = if force {
+        runtime.force_deactivate(grain, limit).await
+    } else {
+        runtime.deactivate(grain, limit).await
+    };
+    let (done, text) = match ended {
         Deactivated::Ended => (true, "its activation has ended".to_owned()),
         Deactivated::NotActive => (true, "it was not active".to_owned()),
         Deactivated::Later => (false, busy(admin, grain, "ends").await?),

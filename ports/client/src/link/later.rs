@@ -33,10 +33,17 @@ impl Link {
         let running = self.calls.lists_mut().running.iter_mut().find(|call| call.number == number);
         match (step, running) {
             (_, Some(call)) if *call.route.name != route => return Err(NotTaken::OtherMethod),
+            (LaterStep::Defer { within_ms: 0 }, None) => {
+                let call = self.unpark(|call| call.number == number && *call.route.name == route);
+                self.deliver(call.ok_or(NotTaken::Gone)?, Err(self.counted(Reason::NoReply)), "yes", now);
+            }
             (LaterStep::Defer { .. }, None) => return Err(NotTaken::Gone),
             // A repeat would get the stored result of the turn, not the reply.
             (_, Some(call)) if matches!(call.route.repeat, Some(Repeat::Once(_))) => {
                 return Err(NotTaken::Once);
+            }
+            (LaterStep::Defer { within_ms: 0 }, Some(Call { deferred: Some(deferred), .. })) => {
+                deferred.until = now.boot
             }
             (LaterStep::Defer { .. }, Some(Call { deferred: Some(_), .. })) => {}
             (LaterStep::Defer { .. }, Some(_)) if count >= limits::LATER_REPLIES => {

@@ -143,6 +143,14 @@ impl Residents for WithGateway {
         self.residents.session_frozen(session);
     }
 
+    fn keeps_shard<'a>(&'a self, ty: &'a GrainType, shard: ShardId, grant: Grant) -> BoxFuture<'a, bool> {
+        self.residents.keeps_shard(ty, shard, grant)
+    }
+
+    fn has_work(&self) -> bool {
+        self.residents.has_work()
+    }
+
     fn drain_shard<'a>(
         &'a self,
         ty: &'a GrainType,

@@ -71,7 +71,7 @@ fn take_timeout(headers: &mut HeaderMap) -> Result<(), Failure> {
     let ms: u128 = digits
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| bad(&format!("{TIMEOUT} is a number of milliseconds, 1 to 10 digits")))?;
-    let timeout = format!("{}m", ms.min(limits::MAX_DEADLINE.as_millis()));
+    let timeout = format!("{}m", ms.min(limits::LONGEST_DEADLINE.as_millis()));
     headers.insert("grpc-timeout", HeaderValue::try_from(timeout).expect("digits and a letter"));
     Ok(())
 }

@@ -13,6 +13,7 @@ use crate::calling::{
     answer::{Answer, Receiver},
     binding::{Activate, NotDelivered},
     erased::{MethodFacts, MethodTable},
+    hangup::Hangup,
     message::{FirstPoll, IntoBox as _, Message},
     origin::Gate,
     retrying,
@@ -202,6 +203,9 @@ impl AnyRef {
         now: BootTime,
     ) -> Call<'a> {
         let Some(host) = &self.binding.host else { return self.send_elsewhere(to, message) };
+        if self.binding.is_cancellable && message.header.trail.hangup().is_none() {
+            return self.send_cancellable(to, message, answer, now);
+        }
         let (method, deadline) = (message.info.id, message.header.deadline);
         let delivered = match self.is_apart {
             false => host.ask(to.key, message, now),
@@ -221,6 +225,25 @@ impl AnyRef {
             }
             Err((NotDelivered::Refused(kind), _)) => Call::ended(Ended::Failed((*kind).into())),
         }
+    }
+
+    /// As `send`. The grain learns when the returned future is dropped.
+    #[cold]
+    #[inline(never)]
+    fn send_cancellable<'a>(
+        &'a self,
+        to: Target<'a>,
+        message: &mut Message,
+        answer: &'a Receiver,
+        now: BootTime,
+    ) -> Call<'a> {
+        let (hangup, presence) = Hangup::new();
+        message.header.trail.keep_hangup(hangup);
+        let call = self.send(to, message, answer, now);
+        Call::Waits(Box::pin(async move {
+            let _presence = presence;
+            call.await
+        }))
     }
 
     /// What follows from an answer.

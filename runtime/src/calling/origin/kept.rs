@@ -171,6 +171,15 @@ impl Origin {
         Arc::new(detached)
     }
 
+    /// The origin of all calls that the wait of a later answer makes. It has this turn's context, and no chain (W2).
+    pub(crate) fn for_wait(self: &Arc<Self>, deadline: BootTime, request: RequestId) -> Arc<Self> {
+        Arc::new(self.detached_with(
+            Trail::new(Chain(None), self.trail.context().cloned()),
+            deadline,
+            request,
+        ))
+    }
+
     /// Whether this thread runs work that the turn has spawned.
     fn is_in_own_work(self: &Arc<Self>) -> bool {
         let is_own =

@@ -1,25 +1,46 @@
 //! Calls made by name, from outside any grain: the gateway and tools take the same call path as grains do.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use millet_core::{
-    BoxFuture, CallError, Chain, Envelope, ErrorKind, Outcome, PlatformError,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, Outcome, PlatformError,
     caller::{Call, Caller},
     clock::Clock,
     limits,
 };
 use millet_directory::Owners;
+use millet_runtime::Runtime;
 
 /// [`Caller`] over a node's directory.
 pub struct NodeCaller {
     owners: Arc<dyn Owners>,
     clock: Arc<dyn Clock>,
+    /// It knows which types allow long deadlines, and is built after this.
+    runtime: OnceLock<Weak<Runtime>>,
 }
 
 impl NodeCaller {
     /// Calls through these owners.
     pub fn new(owners: Arc<dyn Owners>, clock: Arc<dyn Clock>) -> Self {
-        Self { owners, clock }
+        Self { owners, clock, runtime: OnceLock::new() }
+    }
+
+    pub(crate) fn take_deadlines_from(&self, runtime: &Arc<Runtime>) {
+        self.runtime.get_or_init(|| Arc::downgrade(runtime));
+    }
+
+    /// The call's deadline, cut to what its type allows (W5).
+    fn deadline_of(&self, call: &Call, now: BootTime) -> BootTime {
+        let wanted = call.deadline.since(now);
+        if wanted <= limits::MAX_DEADLINE {
+            return call.deadline;
+        }
+        let runtime = self.runtime.get().and_then(Weak::upgrade);
+        now.after(
+            runtime.map_or(limits::MAX_DEADLINE, |runtime| {
+                runtime.allowed_time(call.target.ty.as_str(), wanted)
+            }),
+        )
     }
 }
 
@@ -30,12 +51,13 @@ impl Caller for NodeCaller {
             let error = PlatformError::new(ErrorKind::DeadlineExceeded { blocker: None }).at(&call.target);
             return Box::pin(std::future::ready(Err(CallError::Platform(error))));
         }
+        let deadline = self.deadline_of(&call, now);
         self.owners.call(Envelope {
             target: call.target,
             method: call.method,
             args: call.args,
             request: call.request,
-            deadline: call.deadline.min(now.after(limits::MAX_DEADLINE)),
+            deadline,
             chain: Chain::default(),
             sender: None,
             grant: None,

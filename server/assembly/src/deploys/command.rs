@@ -5,7 +5,9 @@ use std::{
     process::ExitCode,
 };
 
+use millet_codec::manifest::{Report, Severity, Stage};
 use millet_core::Secret;
+use millet_runtime::GrainOptions;
 use serde_json::json;
 
 use super::{
@@ -29,7 +31,9 @@ pub(crate) async fn run(build: Result<Build, String>, args: Vec<String>) -> Exit
             return Ok((USAGE.to_owned(), true));
         }
         let options = options(&args, &|name| std::env::var(name).ok())?;
-        let report = check(&build?, &options).await.map_err(|error| error.to_string())?;
+        let build = build?;
+        let mut report = check(&build, &options).await.map_err(|error| error.to_string())?;
+        note_unlimited(&mut report, build.program.types.iter().map(|(name, ty)| (*name, &ty.options)));
         let mut json = json!(report);
         json["safe"] = report.is_safe().into();
         let text = if args.iter().any(|arg| arg == "--json") { json.to_string() } else { report.to_string() };
@@ -41,6 +45,20 @@ pub(crate) async fn run(build: Result<Build, String>, args: Vec<String>) -> Exit
         Err(why) => (writeln!(io::stderr(), "error: {why}"), 2),
     };
     code.into()
+}
+
+/// Names the types that set no turn limit (W13). The check does not see the nodes' settings.
+fn note_unlimited<'a>(report: &mut Report, types: impl Iterator<Item = (&'a str, &'a GrainOptions)>) {
+    let names =
+        Vec::from_iter(types.filter(|(_, options)| options.turn_limit.is_none()).map(|(name, _)| name));
+    if !names.is_empty() {
+        let effect = format!(
+            "{} set none, so a turn that hangs keeps its grain until an operator stops it",
+            names.join(", ")
+        );
+        let fix = "set `GrainOptions::turn_limit`, unless the nodes have `node.turn_limit_ms`";
+        report.add((Severity::Note, Stage::Forward), "turn limits", &effect, fix);
+    }
 }
 
 fn options(args: &[String], env: &dyn Fn(&str) -> Option<String>) -> Result<CheckOptions, String> {
@@ -76,6 +94,16 @@ fn options(args: &[String], env: &dyn Fn(&str) -> Option<String>) -> Result<Chec
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn w13_the_check_names_the_types_without_a_turn_limit_and_still_passes() {
+        let (none, some) =
+            (GrainOptions::default(), GrainOptions::default().turn_limit(std::time::Duration::MAX));
+        let mut report = Report::accepting(&Default::default());
+        note_unlimited(&mut report, [("a.Hangs", &none), ("a.Chose", &some)].into_iter());
+        let text = report.to_string();
+        assert!(report.is_safe() && text.contains("a.Hangs set none") && !text.contains("a.Chose"), "{text}");
+    }
 
     #[test]
     fn flags_win_over_the_environment_and_a_wrong_one_is_named() {

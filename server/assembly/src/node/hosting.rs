@@ -229,6 +229,7 @@ impl Hosting {
         };
         let builder = builder.build_name(&self.build_name).resource(self.file_statuses);
         let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
+        let builder = builder.turn_limit(Duration::from_millis(node.turn_limit_ms));
         let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
             labels: node.all_labels(),
             only_calls,

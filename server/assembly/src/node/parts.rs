@@ -135,7 +135,8 @@ impl Parts {
         );
         zone.iter().for_each(|zone| directory.set_zone(zone));
         let owners: Arc<dyn Owners> = directory.clone();
-        let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
+        let node_caller = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
+        let caller: Arc<dyn Caller> = node_caller.clone();
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
         let json = JsonCaller(millet_ports::api::JsonCaller::new(
             interfaces.clone(),
@@ -148,6 +149,7 @@ impl Parts {
         let described = build.clone();
         let runtime =
             builder.resource(ManifestJson(Box::new(move || described.manifest_json()))).build(owners)?;
+        node_caller.take_deadlines_from(&runtime);
         if !views.is_empty() {
             let (clock, entropy, spawner) =
                 (world.clock.clone(), world.entropy.clone(), world.spawner.clone());

@@ -1,0 +1,137 @@
+//! Drains and moves of shards beside spawned work, waits and long turns (W3).
+
+use futures::future::join_all;
+
+use super::*;
+
+fn both() -> [GrainOptions; 2] {
+    [GrainOptions::default(), GrainOptions::sharded(4)]
+}
+
+async fn answers(cluster: &Cluster, keys: std::ops::Range<u64>) -> u32 {
+    join_all(keys.map(|key| async move { cluster.get::<Agent>(key).counts().await.unwrap().1 }))
+        .await
+        .iter()
+        .sum()
+}
+
+/// Reads these grains ten times a second. Returns the longest time that a read has taken, by the test's clock.
+async fn read_for(seconds: u32, agents: impl Iterator<Item = AgentRef>) -> Duration {
+    let end = Instant::now() + seconds * SECOND;
+    let read = async |agent: AgentRef| {
+        let mut longest = Duration::ZERO;
+        while Instant::now() < end {
+            let began = Instant::now();
+            agent.counts().await.unwrap();
+            longest = longest.max(began.elapsed());
+            pass(SECOND / 10).await;
+        }
+        longest
+    };
+    join_all(agents.map(read)).await.into_iter().max().unwrap()
+}
+
+async fn deploy_beside_work(mut cluster: Cluster) {
+    for key in 0..20 {
+        cluster.node(key as usize % 2).get::<Agent>(key).spawn(5).await.unwrap();
+    }
+    for old in 0..2 {
+        cluster.add().await.unwrap();
+        let departure = cluster.leave(old).await;
+        assert_eq!((departure.activations, departure.shards, departure.closed), (0, 0, true));
+    }
+    assert_eq!((answers(&cluster, 0..20).await, count("asked")), (20, 20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_a_deploy_lets_spawned_work_end_and_stores_its_results() {
+    for options in both() {
+        deploy_beside_work(start(2, options).await).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_a_deploy_lets_spawned_work_end_on_postgres() {
+    let Some(server) = millet_test_postgres::Server::start() else { return };
+    deploy_beside_work(Cluster::start_on_postgres(&server.url(), 2, build).await.unwrap()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_a_leaving_node_answers_its_waits_and_serves_meanwhile() {
+    for options in both() {
+        let mut cluster = start(1, options).await;
+        let caller = cluster.add_caller().await.unwrap();
+        let agents = Vec::from_iter((0..16).map(|key| within(&cluster.node(caller).get::<Agent>(key), 60)));
+        let asked = join_all(agents[..8].iter().map(|agent| agent.ask(10)));
+        let deploy = async {
+            pass(SECOND).await;
+            cluster.add().await.unwrap();
+            cluster.leave(0).await.closed
+        };
+        let (asked, longest, is_closed) = tokio::join!(asked, read_for(20, agents.iter().cloned()), deploy);
+        assert_eq!((asked, is_closed), (vec![Ok(10); 8], true));
+        assert!(longest < 2 * SECOND, "a read has waited for the work: {longest:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_the_last_node_waits_for_work_too() {
+    for options in both() {
+        let mut cluster = start(1, options).await;
+        cluster.get::<Agent>(1).spawn(5).await.unwrap();
+        assert!(cluster.leave(0).await.closed);
+        assert_eq!((count("answered"), count("deactivated")), (1, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_endless_work_is_dropped_and_counted_and_the_node_still_leaves_in_order() {
+    for options in both() {
+        let mut cluster = start(1, options).await;
+        for key in 0..8 {
+            cluster.get::<Agent>(key).spawn(u32::MAX).await.unwrap();
+        }
+        let runtime = cluster.node(0).runtime().clone();
+        cluster.add().await.unwrap();
+        let departure = cluster.leave(0).await;
+        assert_eq!((departure.activations, departure.shards, departure.closed), (0, 0, true));
+        assert_eq!((runtime.stats().work_dropped, count("deactivated")), (8, 8));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_endless_work_keeps_no_shard_from_a_new_node_for_good() {
+    let mut cluster = start(1, GrainOptions::sharded(4)).await;
+    for key in 0..40 {
+        cluster.get::<Agent>(key).spawn(u32::MAX).await.unwrap();
+    }
+    cluster.add().await.unwrap();
+    pass(300 * SECOND).await;
+    answers(&cluster, 0..40).await;
+    assert!(cluster.node(1).runtime().stats().activations > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_code_that_hears_of_a_drain_starts_no_step_that_would_be_dropped() {
+    for options in both() {
+        let mut cluster = start(1, options).await;
+        for key in 0..8 {
+            cluster.get::<Agent>(key).steps().await.unwrap();
+        }
+        cluster.add().await.unwrap();
+        assert!(cluster.leave(0).await.closed);
+        assert_eq!(answers(&cluster, 0..8).await as usize, count("asked"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_long_turns_do_not_stall_the_other_grains_of_a_shard_that_is_to_move() {
+    let mut cluster = start(1, GrainOptions::sharded(4)).await;
+    let caller = cluster.add_caller().await.unwrap();
+    let get = |key: u64| cluster.node(caller).get::<Agent>(key);
+    let (busy, quick) = (Vec::from_iter((0..8).map(get)), Vec::from_iter((100..120).map(get)));
+    let busy = join_all(busy.iter().map(|agent| async { within(agent, 60).ask_in_turn(30).await }));
+    let (busy, longest, _) = tokio::join!(busy, read_for(40, quick.into_iter()), soon(cluster.add()));
+    assert_eq!(busy, vec![Ok(30); 8]);
+    assert!(longest < 2 * SECOND, "a read has waited for a neighbour's turn: {longest:?}");
+}
