@@ -260,11 +260,33 @@ pub enum Rule {
     W1,
     /// That wait ends with its activation.
     W2,
+    /// An alarm in the inbox watches a task that runs.
+    G15,
+    /// A task's cancel is part of its turn's commit.
+    W6,
+    /// A stored step does not run again.
+    W7,
+    /// All attempts of a step have one request id.
+    W8,
+    /// An attempt that ends with its node uses a try.
+    W8Count,
+    /// An attempt that a drain drops uses none.
+    W8Move,
+    /// A cancelled task begins no step, and its result is refused.
+    W9,
+    /// A task that fails or is cancelled runs its compensations.
+    W9Undo,
+    /// A step with an unknown outcome pauses a task that would compensate.
+    W9Guess,
+    /// A signal that comes early is kept.
+    W10,
+    /// A build that lacks a task leaves it waiting.
+    W11,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 127] = [
+    pub const ALL: [Rule; 138] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -392,6 +414,17 @@ impl Rule {
         Rule::N6Redial,
         Rule::W1,
         Rule::W2,
+        Rule::G15,
+        Rule::W6,
+        Rule::W7,
+        Rule::W8,
+        Rule::W8Count,
+        Rule::W8Move,
+        Rule::W9,
+        Rule::W9Undo,
+        Rule::W9Guess,
+        Rule::W10,
+        Rule::W11,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.
@@ -410,15 +443,20 @@ pub const fn off(_rule: Rule) -> bool {
 /// Whether this process runs without `rule`.
 #[cfg(all(feature = "controls", debug_assertions))]
 pub fn off(rule: Rule) -> bool {
-    static OFF: std::sync::OnceLock<u128> = std::sync::OnceLock::new();
-    let set = *OFF.get_or_init(|| {
-        let names = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
-        names.split(',').filter(|n| !n.is_empty()).fold(0, |set, name| {
-            let rule = Rule::ALL.into_iter().find(|r| r.name() == name);
-            set | 1 << rule.unwrap_or_else(|| panic!("MILLET_RULE_OFF names no rule: {name:?}")) as u32
-        })
-    });
-    set >> rule as u32 & 1 == 1
+    static OFF: std::sync::OnceLock<Vec<Rule>> = std::sync::OnceLock::new();
+    let read = || {
+        let named = |name: &str| {
+            let rule = Rule::ALL.into_iter().find(|rule| rule.name() == name);
+            rule.unwrap_or_else(|| panic!("MILLET_RULE_OFF names no rule: {name:?}"))
+        };
+        std::env::var("MILLET_RULE_OFF")
+            .unwrap_or_default()
+            .split(',')
+            .filter(|n| !n.is_empty())
+            .map(named)
+            .collect()
+    };
+    OFF.get_or_init(read).contains(&rule)
 }
 
 /// Plants a bug that only the proof turns on. Skip these statements when you read: without them the code is the product.

@@ -9,7 +9,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_codec::manifest::{self, State, is_system, signature::Signature};
+use millet_codec::manifest::{
+    self, State, is_system,
+    signature::{Signature, TaskSignature},
+};
 use millet_commit::fields::field::{Mode, Visitor};
 use millet_core::{
     ClientMark, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
@@ -104,6 +107,9 @@ impl Program {
         sample.create(ty, key, &mut |field| modes.push((field.slot().clone(), field.mode())))?;
         for ((store, slot), layout) in sample.slots.into_inner().into_iter().zip(sample.layouts.into_inner())
         {
+            if is_system(slot.name) {
+                continue;
+            }
             let name = if states.contains_key(slot.name) {
                 format!("{store}:{}", slot.name)
             } else {
@@ -123,6 +129,16 @@ impl Program {
             );
         }
         Ok(states)
+    }
+
+    /// The stored tasks of the grain with this key. It has none if it cannot be created.
+    pub fn tasks(&self, ty: &Declared, key: &Key) -> BTreeMap<String, manifest::Task> {
+        let sample = Sample::new(self);
+        let _shown_with_the_states = sample.create(ty, key, &mut |_| ());
+        let shapes = |TaskSignature { name, arguments, result }| {
+            (name.into(), manifest::Task { arguments: arguments.shape(), result: result.shape() })
+        };
+        sample.tasks.into_inner().into_iter().map(shapes).collect()
     }
 
     /// Creates the grain with this key, and shows `see` its state or table of this store and name, if it has one.
@@ -150,11 +166,12 @@ struct Sample<'a> {
     /// Each with the name of its store.
     slots: Mutex<Vec<(String, Arc<Slot>)>>,
     layouts: Mutex<Vec<Layout>>,
+    tasks: Mutex<Vec<TaskSignature>>,
 }
 
 impl<'a> Sample<'a> {
     fn new(program: &'a Program) -> Self {
-        Self { program, slots: Mutex::default(), layouts: Mutex::default() }
+        Self { program, slots: Mutex::default(), layouts: Mutex::default(), tasks: Mutex::default() }
     }
 
     fn create(&self, ty: &Declared, key: &Key, see: Visitor<'_>) -> Result<(), String> {
@@ -181,5 +198,9 @@ impl Source for Sample<'_> {
 
     fn note(&self, layout: Layout) {
         self.layouts.lock().push(layout);
+    }
+
+    fn note_tasks(&self, tasks: fn() -> Vec<TaskSignature>) {
+        *self.tasks.lock() = tasks();
     }
 }

@@ -47,6 +47,7 @@ fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
     // Users' expressions cannot name it, so they cannot declare a state that is not visited.
     let create = Ident::new("_create", Span::mixed_site());
     let (mut values, mut states, mut names) = (Vec::new(), Vec::new(), Vec::new());
+    let mut tasks = None;
     for (field, member) in data.fields.iter().zip(data.fields.members()) {
         let value = match Source::read(field)? {
             Source::State(state) => {
@@ -54,13 +55,26 @@ fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
                 states.push(member.clone());
                 state.declare(&root, &field.ty, &create)
             }
+            Source::Tasks if tasks.replace(member.clone()).is_some() => {
+                return Err(Error::new_spanned(
+                    field,
+                    "a grain has one field for all its tasks; remove this one",
+                ));
+            }
+            Source::Tasks => {
+                states.push(member.clone());
+                quote_spanned!(field.ty.span()=> #root::rt::tasks::Tasks::declare(#create))
+            }
             Source::Resource => quote_spanned!(field.ty.span()=> #create.resource()),
             Source::Value(value) => value,
         };
         values.push(quote!(#member: #value));
     }
-    let methods = settings.methods(&root);
+    let (methods, tasks) = (settings.methods(&root), tasks.iter());
     Ok(quote! {
+        #(impl #root::rt::tasks::HasTasks for #name {
+            fn tasks(&mut self) -> &mut #root::rt::tasks::Tasks { &mut self.#tasks }
+        })*
         #[automatically_derived]
         impl #root::rt::Grain for #name {
             type Service = #service;
@@ -139,19 +153,20 @@ fn set<T: Parse>(setting: &mut Option<T>, input: ParseStream<'_>) -> syn::Result
 }
 
 fn is_for_fields(attribute: &Attribute) -> bool {
-    ["state", "resource", "init"].iter().any(|name| attribute.path().is_ident(name))
+    ["state", "resource", "init", "tasks"].iter().any(|name| attribute.path().is_ident(name))
 }
 
 /// Where a field's first value comes from.
 enum Source {
     State(State),
     Resource,
+    Tasks,
     Value(TokenStream),
 }
 
 impl Source {
     fn read(field: &Field) -> syn::Result<Self> {
-        const HOW: &str = "a field takes one of #[state(\"name\")], #[resource] and #[init(value)]";
+        const HOW: &str = "a field takes one of #[state(\"name\")], #[resource], #[tasks] and #[init(value)]";
         let ours: Vec<_> =
             field.attrs.iter().filter(|a| is_for_fields(a) || a.path().is_ident("grain")).collect();
         match ours[..] {
@@ -165,6 +180,7 @@ impl Source {
                     Ok(Self::Value(list.parse_args::<Expr>()?.into_token_stream()))
                 }
                 Meta::Path(path) if path.is_ident("resource") => Ok(Self::Resource),
+                Meta::Path(path) if path.is_ident("tasks") => Ok(Self::Tasks),
                 _ => Err(Error::new_spanned(one, HOW)),
             },
             [_, second, ..] => Err(Error::new_spanned(second, HOW)),

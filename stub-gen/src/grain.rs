@@ -43,12 +43,13 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
     let mut block: ItemImpl = syn::parse2(item).map_err(|e| {
         Error::new(e.span(), "#[grain] goes on the `impl Type { … }` block that holds the grain's methods")
     })?;
+    let tasks = crate::task::extract(&mut block, &options.root)?;
     let (interface, details) = read(options, &block)?;
     let code = crate::emit::emit_with(&interface, &details)?;
     let warnings = attributes::warn_of_ignored_settings(&block);
     strip(&mut block);
     crate::recursion::allow(&mut block);
-    Ok(quote!(#block #code #warnings))
+    Ok(quote!(#block #tasks #code #warnings))
 }
 
 /// What may stand on a method, beside the marks of [`attributes`].
@@ -57,7 +58,9 @@ const MARKS: [&str; 5] = ["client", "formerly", "idempotent", "outside", "view"]
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
     for item in &mut block.items {
+        let is_task = crate::task::is_task(item);
         if let ImplItem::Fn(f) = item {
+            f.attrs.retain(|a| !is_task || !a.path().is_ident("task"));
             f.attrs.retain(|a| !attributes::is_mark(a) && !MARKS.iter().any(|mark| a.path().is_ident(mark)));
             for FnArg::Receiver(syn::Receiver { attrs, .. }) | FnArg::Typed(syn::PatType { attrs, .. }) in
                 &mut f.sig.inputs
@@ -130,7 +133,8 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
             "put #[grain] where the type is defined and name it without a path",
         ));
     };
-    let marked = block.items.iter().map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
+    let methods = block.items.iter().filter(|item| !crate::task::is_task(item));
+    let marked = methods.map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
     let named = || marked.iter().map(|m| (m.method.name.clone(), m));
     let clients = named().filter_map(|(name, m)| Some((name, m.client?))).collect();
     let marks =
@@ -274,7 +278,7 @@ fn receiver(f: &syn::ImplItemFn, plain: &str) -> syn::Result<bool> {
 }
 
 /// Whether the method takes `ctx: &Ctx<Self>`, which can only be its second parameter.
-fn takes_context(signature: &syn::Signature) -> syn::Result<bool> {
+pub(crate) fn takes_context(signature: &syn::Signature) -> syn::Result<bool> {
     let mut is_taken = false;
     for (at, input) in signature.inputs.iter().enumerate() {
         let FnArg::Typed(input) = input else { continue };
@@ -290,7 +294,7 @@ fn takes_context(signature: &syn::Signature) -> syn::Result<bool> {
     Ok(is_taken)
 }
 
-fn argument(arg: &FnArg) -> syn::Result<(Ident, Type)> {
+pub(crate) fn argument(arg: &FnArg) -> syn::Result<(Ident, Type)> {
     let FnArg::Typed(arg) = arg else {
         return Err(Error::new(arg.span(), "only the first parameter can be the receiver"));
     };

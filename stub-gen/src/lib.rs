@@ -22,6 +22,7 @@ mod marks;
 pub mod proto;
 mod recursion;
 mod spelling;
+mod task;
 #[cfg(feature = "proto")]
 pub mod typescript;
 mod view;

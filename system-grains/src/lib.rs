@@ -2,6 +2,7 @@
 //!
 //! - [`reminders`]: calls that are stored, and made when they are due.
 //! - [`counters`]: named counters, and blocks of ids.
+//! - [`tasks`]: processes of many steps, which a grain stores in a table.
 //! - [`topics`]: stored messages with partitions and cursors.
 //! - [`players`]: the users and rooms behind players' connections.
 //! - [`outbox`]: confirmed pushes, which are stored until a client has handled them.
@@ -21,6 +22,7 @@ pub mod outbox;
 pub mod players;
 pub mod push;
 pub mod reminders;
+pub mod tasks;
 pub mod topics;
 pub mod views;
 

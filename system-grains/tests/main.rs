@@ -3,5 +3,6 @@
 mod jobs;
 mod outbox;
 mod push;
+mod tasks;
 mod topics;
 mod views;

@@ -33,6 +33,7 @@ pub fn compare(old: &Manifest, new: &Manifest) -> Result<Report, ManifestError> 
         report.compare_routing(name, &was.routing, &is.routing);
         report.versions(name, was.versions, is.versions);
         report.states(name, was, is);
+        report.tasks(name, was, is);
         report.methods(name, was, is, new);
         report.terms(name, was, is);
     }
@@ -171,6 +172,39 @@ impl Report {
                  in a `create` of your own, `c.formerly({name:?}).{kind}({heir:?})`"
             );
             self.add((Breaking, Forward), &subject, effect, &fix);
+        }
+    }
+
+    fn tasks(&mut self, ty: &str, old: &Grain, new: &Grain) {
+        if old.states_unknown.is_some() || new.states_unknown.is_some() {
+            return;
+        }
+        for (name, was) in &old.tasks {
+            let subject = &format!("{ty} task {name}");
+            let Some(is) = new.tasks.get(name) else {
+                let fix = format!(
+                    "put `#[formerly({name})]` on a renamed task; keep any other until its starts have ended"
+                );
+                self.add(
+                    (Breaking, Forward),
+                    subject,
+                    "this build lacks it: its stored starts would wait",
+                    &fix,
+                );
+                continue;
+            };
+            self.both_ways(Flow::Fixed, subject, &was.arguments, &is.arguments);
+            self.both_ways(Flow::Fixed, &format!("{subject} result"), &was.result, &is.result);
+        }
+        for name in new.tasks.keys().filter(|name| !old.tasks.contains_key(*name)) {
+            let (effect, fix) = match old.tasks.is_empty() {
+                true => (
+                    "after a rollback its starts wait, and their alarms become dead letters",
+                    "then run `milletctl inbox retry`",
+                ),
+                false => ("after a rollback its starts wait", "they go on with a build that has it"),
+            };
+            self.add((Note, Back), &format!("{ty} task {name}"), effect, fix);
         }
     }
 

@@ -47,6 +47,9 @@ pub struct Grain {
     pub protobuf: bool,
     /// Its methods.
     pub methods: BTreeMap<String, Method>,
+    /// Its stored tasks. They are known if its states are.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tasks: BTreeMap<String, Task>,
     /// `None` in a manifest of 0.1.2. That also lacks the options of states, `once_by` and `transaction`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub terms: Option<Terms>,
@@ -164,6 +167,15 @@ pub struct Method {
     /// Its own error.
     #[serde(default, skip_serializing_if = "is_default")]
     pub error: Option<Shape>,
+}
+
+/// A stored task. The types of its steps show only when it runs.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Task {
+    /// Its arguments, as a struct.
+    pub arguments: Shape,
+    /// What it returns.
+    pub result: Shape,
 }
 
 /// A topic.

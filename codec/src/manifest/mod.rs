@@ -36,7 +36,7 @@ mod trace;
 
 pub use compare::{check_same_game, compare};
 pub use document::{
-    Grain, Manifest, ManifestError, Method, Mode, Retention, Routing, State, Terms, Topic, Transaction,
+    Grain, Manifest, ManifestError, Method, Mode, Retention, Routing, State, Task, Terms, Topic, Transaction,
     is_system,
 };
 pub use report::{Finding, Report, Severity, Stage};

@@ -17,6 +17,16 @@ pub struct Signature {
     pub error: Option<Tracer>,
 }
 
+/// The types of one stored task.
+pub struct TaskSignature {
+    /// As it is stored.
+    pub name: &'static str,
+    /// The struct of its arguments.
+    pub arguments: Tracer,
+    /// Its result.
+    pub result: Tracer,
+}
+
 /// Facts about the type `T`.
 pub struct Of<T>(PhantomData<T>);
 

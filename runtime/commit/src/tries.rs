@@ -155,7 +155,7 @@ impl Try {
     }
 
     /// Whether the turn may have done anything outside its own commit.
-    pub(crate) fn has_effects(&self) -> bool {
+    pub fn has_effects(&self) -> bool {
         self.seen.lock().effect_count > 0
     }
 

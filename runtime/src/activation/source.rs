@@ -5,6 +5,8 @@ use std::{
     sync::Arc,
 };
 
+use millet_codec::manifest::signature::TaskSignature;
+
 use super::{layout::Layout, slots::Slot};
 
 /// Where slots and resources come from.
@@ -13,6 +15,8 @@ pub(crate) trait Source: Sync {
     fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String>;
     /// Hears the types of the slot that is asked for next.
     fn note(&self, _: Layout) {}
+    /// Hears the grain's stored tasks.
+    fn note_tasks(&self, _: fn() -> Vec<TaskSignature>) {}
 }
 
 pub(crate) fn find_resource<T: Send + Sync + 'static>(source: &dyn Source) -> Result<Arc<T>, String> {

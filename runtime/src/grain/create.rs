@@ -16,7 +16,7 @@ use crate::{
 /// What [`Grain::create`] works with.
 pub struct Create<'a, G: Grain> {
     key: &'a Key,
-    source: &'a dyn Source,
+    pub(super) source: &'a dyn Source,
     /// Every state declared so far.
     pub(crate) declared: Vec<Arc<Slot>>,
     /// The stored name of the next state.

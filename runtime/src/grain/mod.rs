@@ -1,7 +1,8 @@
 //! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `key`, `place`) and the `exclusive`
 //! wrapper. A turn can `send`, `save` early, `spawn` work, and set a `timer` or a `method_timer`. Generated code calls
-//! `complete`, and `ending` has the rules for that. A method can answer `later`, after a `wait`.
+//! `complete`, and `ending` has the rules for that. `beside` serves stored tasks. A method can answer `later`, after a `wait`.
 
+pub mod beside;
 mod complete;
 pub(crate) mod create;
 pub(crate) mod ctx;

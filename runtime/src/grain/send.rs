@@ -165,21 +165,21 @@ impl AnyCtx {
         self.act.active();
     }
 
-    fn refused(&self, why: ErrorKind) -> PlatformError {
+    pub(super) fn refused(&self, why: ErrorKind) -> PlatformError {
         self.note_failed_send();
         let error = why.into();
         self.note_fault(&error);
         error
     }
 
-    fn message(&self, method: &str, args: Bytes) -> Message {
+    pub(super) fn message(&self, method: &str, args: Bytes) -> Message {
         let deps = &self.act.host.deps;
         let mut message = Message::new(self.act.id(), method, args, deps.clock.wall_ms());
         (message.request, message.has_ids_by_callee) = (deps.fresh_request().0, !deps.owners.has_old_nodes());
         message
     }
 
-    fn add_message(&self, to: GrainId, due_ms: u64, message: &Message) -> Result<(), ErrorKind> {
+    pub(super) fn add_message(&self, to: GrainId, due_ms: u64, message: &Message) -> Result<(), ErrorKind> {
         if self.shared {
             let why = "a `&self` method has no commit, so it cannot send; make it `&mut self`".into();
             return Err(ErrorKind::BadArgument { why });

@@ -1,155 +1,86 @@
-//! A process of several steps on sends (a saga). An entry for a tournament takes a seat, pays a fee, and waits for a
-//! judge's approval. If a step is declined or the time runs out, the steps before it are compensated.
+//! A stored task. An entry for a tournament takes a seat, pays a fee, and waits for a judge's approval. If a step is
+//! declined or the time runs out, the steps before it are compensated.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use millet::all::*;
-use serde::{Deserialize, Serialize};
+use millet::{all::*, stream::Page, tasks::*};
 
-/// The time for all steps of an entry.
-pub const TIME_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
+/// The time that a judge has.
+pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What a player applies for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Terms {
-    /// The key of the player's purse.
-    pub player: u64,
-    /// The key of the tournament.
-    pub cup: u64,
-    /// In coins.
-    pub fee: u64,
-}
+const APPROVAL: Signal<bool> = Signal::new("approval");
 
-/// How far an entry has come.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub enum Step {
-    /// Nobody has applied.
-    #[default]
-    New,
-    /// It waits for the tournament's answer.
-    Reserving,
-    /// It has a seat, and waits for the purse's answer.
-    Paying,
-    /// It has a seat and the fee, and waits for a judge.
-    InReview,
-    /// It keeps both.
-    Approved,
-    /// What it has taken is on its way back, or has arrived.
-    Cancelled(Reason),
-}
-
-/// Why an entry was cancelled.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Reason {
-    /// The tournament had no free seat.
-    Full,
-    /// The purse had too few coins.
-    TooPoor,
-    /// A judge has said no.
-    Rejected,
-    /// The time limit has passed.
-    TimedOut,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Progress {
-    terms: Terms,
-    step: Step,
-    deadline: Option<SystemTime>,
-}
-
-/// One run of the process. The caller chooses its key, and uses it again for a retry.
+/// A player.
 #[derive(Grain)]
-pub struct Entry {
-    #[state("progress")]
-    progress: Persistent<Progress>,
+pub struct Entrant {
+    #[tasks]
+    tasks: Tasks,
+    #[state("news")]
+    news: Persistent<Vec<String>>,
 }
 
-#[millet::grain(name = "guide.Entry", key = int)]
-impl Entry {
-    /// Starts the process. A retry changes nothing.
-    #[idempotent]
-    async fn apply(&mut self, ctx: &Ctx<Self>, terms: Terms) -> CallResult<()> {
-        if self.progress.step == Step::New {
-            let (entry, deadline) = (ctx.int_key(), ctx.now() + TIME_LIMIT);
-            ctx.send::<Cup>(terms.cup).reserve(entry)?;
-            ctx.send_at::<Entry>(entry, deadline).time_out()?;
-            *self.progress = Progress { terms, step: Step::Reserving, deadline: Some(deadline) };
+#[millet::grain(name = "guide.Entrant", key = int)]
+impl Entrant {
+    #[task(then = entered)]
+    async fn enter(task: &mut Task, player: u64, cup: u64, fee: u64) -> TaskResult<()> {
+        task.step("seat", async |step| Ok(step.get::<Cup>(cup).reserve().await?))
+            .undo(async move |step, ()| Ok(step.get::<Cup>(cup).add_seats(1).await?))
+            .await?;
+        task.step("fee", async |step| Ok(step.get::<Purse>(player).charge(fee).await?))
+            .undo(async move |step, ()| Ok(step.get::<Purse>(player).credit(fee).await?))
+            .await?;
+        match task.wait_for(APPROVAL, DAY).await {
+            Some(true) => Ok(()),
+            Some(false) => Err("rejected".into()),
+            None => Err("no judge came".into()),
         }
-        if self.progress.terms != terms {
-            return Err("this entry has other terms; use a new key".into());
+    }
+
+    /// Applies for a tournament.
+    #[once]
+    async fn apply(&mut self, ctx: &Ctx<Self>, cup: u64, fee: u64) -> Result<TaskId, PlatformError> {
+        self.tasks.start(ctx, "entry", Self::enter(ctx.int_key(), cup, fee))
+    }
+
+    /// A judge's decision. Open it only to a back office.
+    async fn decide(&mut self, ctx: &Ctx<Self>, entry: TaskId, yes: bool) -> Result<(), PlatformError> {
+        self.tasks.signal(ctx, entry, APPROVAL, yes)
+    }
+
+    /// Takes the application back, unless it has ended.
+    async fn withdraw(&mut self, ctx: &Ctx<Self>) -> Result<bool, PlatformError> {
+        self.tasks.cancel(ctx, "entry")
+    }
+
+    /// Each change of the entry, and at last its outcome.
+    #[stream]
+    async fn follow(&self, seen: u64) -> Page<TaskStatus, entrant::FollowArgs> {
+        self.tasks.follow("entry", seen, |seen| entrant::FollowArgs { seen })
+    }
+
+    #[task(timed)]
+    async fn went_silent(&mut self) {
+        self.news.push("offline".into());
+    }
+
+    /// The player counts as offline a minute after the last of these.
+    async fn heartbeat(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        let until = ctx.now() + Duration::from_secs(60);
+        if !self.tasks.put_off(ctx, "silence", until)? {
+            self.tasks.start(ctx, "silence", Self::went_silent().at(until))?;
         }
         Ok(())
     }
 
-    /// The tournament's answer.
-    async fn reserved(&mut self, ctx: &Ctx<Self>, has_seat: bool) -> Result<(), PlatformError> {
-        let Terms { player, cup, fee } = self.progress.terms;
-        match (self.progress.step, has_seat) {
-            (Step::Reserving, true) => {
-                ctx.send::<Purse>(player).charge(ctx.int_key(), fee)?;
-                self.progress.step = Step::Paying;
-            }
-            (Step::Cancelled(_), true) => ctx.send::<Cup>(cup).add_seats(1)?,
-            (Step::Reserving, false) => self.cancel(ctx, Reason::Full)?,
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// The purse's answer.
-    async fn charged(&mut self, ctx: &Ctx<Self>, is_paid: bool) -> Result<(), PlatformError> {
-        let Terms { player, fee, .. } = self.progress.terms;
-        match (self.progress.step, is_paid) {
-            (Step::Paying, true) => self.progress.step = Step::InReview,
-            // The time ran out while the charge was on its way.
-            (Step::Cancelled(_), true) => ctx.send::<Purse>(player).credit(fee)?,
-            (Step::Paying, false) => self.cancel(ctx, Reason::TooPoor)?,
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// A judge's decision. The first one counts, and every later one gets its result.
-    #[idempotent]
-    async fn decide(&mut self, ctx: &Ctx<Self>, approve: bool) -> CallResult<Step> {
-        let is_late = self.progress.deadline.is_some_and(|deadline| ctx.now() >= deadline);
-        match self.progress.step {
-            Step::New | Step::Reserving | Step::Paying => return Err("the entry is not in review yet".into()),
-            Step::InReview if is_late => self.cancel(ctx, Reason::TimedOut)?,
-            Step::InReview if approve => self.progress.step = Step::Approved,
-            Step::InReview => self.cancel(ctx, Reason::Rejected)?,
-            Step::Approved | Step::Cancelled(_) => {}
-        }
-        Ok(self.progress.step)
-    }
-
-    /// Arrives at the deadline, also if the entry has ended before.
-    async fn time_out(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        self.cancel(ctx, Reason::TimedOut)
-    }
-
-    /// How far it has come.
-    async fn status(&self) -> Step {
-        self.progress.step
+    /// What has happened to the player.
+    async fn news(&self) -> Vec<String> {
+        self.news.clone()
     }
 }
 
-impl Entry {
-    /// Ends a running entry, and compensates the steps that are known to have succeeded.
-    fn cancel(&mut self, ctx: &Ctx<Self>, reason: Reason) -> Result<(), PlatformError> {
-        let Terms { player, cup, fee } = self.progress.terms;
-        match self.progress.step {
-            Step::New | Step::Approved | Step::Cancelled(_) => return Ok(()),
-            Step::Reserving => {}
-            Step::Paying => ctx.send::<Cup>(cup).add_seats(1)?,
-            Step::InReview => {
-                ctx.send::<Purse>(player).credit(fee)?;
-                ctx.send::<Cup>(cup).add_seats(1)?;
-            }
-        }
-        self.progress.step = Step::Cancelled(reason);
-        Ok(())
+impl Entrant {
+    async fn entered(&mut self, _: &Ctx<Self>, ended: Ended<()>) {
+        self.news.push(format!("{:?}", ended.outcome));
     }
 }
 
@@ -162,14 +93,15 @@ pub struct Cup {
 
 #[millet::grain(name = "guide.Cup", key = int)]
 impl Cup {
-    /// Takes a seat if one is free, and answers the entry.
-    async fn reserve(&mut self, ctx: &Ctx<Self>, entry: u64) -> Result<(), PlatformError> {
-        let has_seat = *self.seats > 0;
-        *self.seats -= u64::from(has_seat);
-        ctx.send::<Entry>(entry).reserved(has_seat)
+    /// Takes a seat if one is free.
+    #[transaction]
+    async fn reserve(&mut self) -> CallResult<()> {
+        *self.seats = self.seats.checked_sub(1).ok_or("no free seat")?;
+        Ok(())
     }
 
     /// Adds free seats.
+    #[transaction]
     async fn add_seats(&mut self, count: u64) -> CallResult<()> {
         *self.seats = self.seats.checked_add(count).ok_or("too many seats")?;
         Ok(())
@@ -190,16 +122,15 @@ pub struct Purse {
 
 #[millet::grain(name = "guide.Purse", key = int)]
 impl Purse {
-    /// Takes the fee if there are enough coins, and answers the entry.
-    async fn charge(&mut self, ctx: &Ctx<Self>, entry: u64, fee: u64) -> Result<(), PlatformError> {
-        let is_paid = *self.coins >= fee;
-        if is_paid {
-            *self.coins -= fee;
-        }
-        ctx.send::<Entry>(entry).charged(is_paid)
+    /// Takes the fee if there are enough coins.
+    #[transaction]
+    async fn charge(&mut self, fee: u64) -> CallResult<()> {
+        *self.coins = self.coins.checked_sub(fee).ok_or("too few coins")?;
+        Ok(())
     }
 
     /// Adds coins.
+    #[transaction]
     async fn credit(&mut self, coins: u64) -> CallResult<()> {
         *self.coins = self.coins.checked_add(coins).ok_or("too many coins")?;
         Ok(())

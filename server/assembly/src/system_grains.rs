@@ -139,6 +139,14 @@ pub mod push {
     };
 }
 
+/// Stored tasks: processes of many steps that outlive crashes and deploys.
+pub mod tasks {
+    pub use millet_system_grains::tasks::{
+        Ended, HasTasks, NewStep, NewTask, Signal, Step, StepError, StepName, StepStatus, Task, TaskError,
+        TaskId, TaskOutcome, TaskResult, TaskState, TaskStatus, Tasks, WhichTask,
+    };
+}
+
 /// Calls that are stored, and made when they are due.
 pub mod reminders {
     pub use millet_system_grains::reminders::{

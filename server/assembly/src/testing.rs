@@ -16,6 +16,7 @@ mod postgres;
 mod random;
 mod reshard;
 mod store;
+mod task;
 mod trap;
 
 use std::{
@@ -47,6 +48,11 @@ pub mod repairs {
     pub use super::history::{GrainHistory, Moment, RecordedChange};
     #[cfg(feature = "cluster")]
     pub use super::job::{Job, JobStatus};
+}
+
+/// What [`Cluster::task`] returns.
+pub mod watched {
+    pub use super::task::WatchedTask;
 }
 
 /// [`eventually`] looks so often.

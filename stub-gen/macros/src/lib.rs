@@ -39,6 +39,8 @@ use proc_macro::TokenStream;
 ///   `#[transaction(after_upgrade)]` is a plain method until the cluster has transactions.
 /// - `#[once]` gives a retried request the first answer. With `#[once(receipt)]`, that argument is the request's id.
 /// - `#[stream]` answers with a stream: the method takes `&self` and returns a `millet::stream::Page`.
+/// - `#[task]` on an `async fn name(task: &mut Task, …)` declares a stored task, and `#[task(timed)]` a method that its
+///   grain calls at a time. Calling either gives what `millet::tasks::Tasks::start` takes.
 ///
 /// Write another crate's attribute of such a name with its path: `#[cached::proc_macro::once]`.
 ///
@@ -65,6 +67,7 @@ pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
 ///   `formerly = "first_name"` may follow. Any other word calls that method of the field's type:
 ///   `#[state("place", secret, write_behind(SECOND))]`.
 /// - `#[resource]`: an `Arc` of what the node's builder was given with `.resource(…)`.
+/// - `#[tasks]`: the `millet::tasks::Tasks` of a grain that has a `#[task]`.
 /// - `#[init(value)]`: starts as this expression.
 ///
 /// `#[grain(…)]` below the derive takes:
@@ -75,7 +78,7 @@ pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
 /// - `crate = some::path`, where `millet` is re-exported.
 ///
 /// Write `impl Grain` by hand for `migrates!`, for fields that depend on the key, and for states in nested structs.
-#[proc_macro_derive(Grain, attributes(grain, state, resource, init))]
+#[proc_macro_derive(Grain, attributes(grain, state, resource, init, tasks))]
 pub fn derive_grain(item: TokenStream) -> TokenStream {
     millet_stub_gen::derive::expand(item.into()).into()
 }

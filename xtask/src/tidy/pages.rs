@@ -34,6 +34,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/testing.md", "samples/ or kit/tests or runtime/commit/tests"),
     ("docs/sends.md", "samples/bank/src"),
     ("docs/transactions.md", "samples/bank/src"),
+    ("docs/tasks.md", "samples/guide/"),
     ("docs/processes.md", "samples/guide/"),
     ("docs/reminders.md", "samples/guide/src"),
     ("docs/placement.md", "samples/guide/src"),

@@ -8,9 +8,9 @@ use millet_core::{GrainId, GrainType, Key, RequestId, limits::RETRY_ENTRY};
 /// The default belongs to a request that its caller retries.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Retry {
-    /// The request id of the message or reminder that has led to the call.
+    /// The request id of the message, reminder or step that has led to the call.
     pub(crate) work: Option<RequestId>,
-    /// The receiver of that message.
+    /// The receiver of that message, or the grain of that step.
     pub(crate) inbox: Option<GrainId>,
     pub(crate) is_by_position: bool,
     pub(crate) has_failed_before: bool,
@@ -23,6 +23,11 @@ impl Retry {
     /// For the call of a reminder.
     pub fn of_reminder(request: RequestId) -> Self {
         Self { work: Some(request), ..Self::default() }
+    }
+
+    /// For the calls of a step of this grain's task. As for a message, a retry with other arguments is refused.
+    pub fn of_step(request: RequestId, grain: GrainId) -> Self {
+        Self { work: Some(request), inbox: Some(grain), ..Self::default() }
     }
 
     /// Whether nested calls get their ids by position, as in 0.1.1. All tries of one piece of work must agree.

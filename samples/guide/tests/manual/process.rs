@@ -1,127 +1,83 @@
 //! However an entry ends, it keeps both the seat and the fee, or neither.
 
-use guide::process::{Cup, Entry, Purse, Reason, Step, TIME_LIMIT, Terms};
+use std::time::Duration;
+
+use guide::process::{Cup, Entrant, Purse};
 use millet::{
     NodeBuilder,
-    testing::{Cluster, Crashes, StoreFault, Trial, Writes, eventually},
+    tasks::TaskState,
+    testing::{Cluster, Crashes, Trial, eventually, pass},
 };
 
-const TERMS: Terms = Terms { player: 7, cup: 3, fee: 30 };
 /// Free seats and coins.
 const UNTOUCHED: (u64, u64) = (2, 100);
 const TAKEN: (u64, u64) = (1, 70);
 
 fn grains(node: NodeBuilder) -> NodeBuilder {
-    node.grain::<Entry>().grain::<Cup>().grain::<Purse>()
+    node.grain::<Entrant>().grain::<Cup>().grain::<Purse>()
 }
 
-/// Activates the tournament and the purse from these nodes, and fills them.
-async fn fill(cluster: &Cluster, nodes: [usize; 2]) {
-    cluster.node(nodes[0]).get::<Cup>(TERMS.cup).add_seats(UNTOUCHED.0).await.expect("stored");
-    cluster.node(nodes[1]).get::<Purse>(TERMS.player).credit(UNTOUCHED.1).await.expect("stored");
+async fn fill(cluster: &Cluster) {
+    cluster.get::<Cup>(3).add_seats(UNTOUCHED.0).await.expect("stored");
+    cluster.get::<Purse>(7).credit(UNTOUCHED.1).await.expect("stored");
 }
 
 async fn start() -> Cluster {
     let cluster = Cluster::start(1, grains).await.expect("starts");
-    fill(&cluster, [0, 0]).await;
+    fill(&cluster).await;
     cluster
 }
 
-async fn reaches(cluster: &Cluster, entry: u64, step: Step) {
-    let entry = cluster.get::<Entry>(entry);
-    eventually(async || entry.status().await.ok().filter(|now| *now == step)).await;
-}
-
-/// The free seats and the coins, once no message is due. A second refund would have arrived by then.
-async fn settled(cluster: &Cluster) -> (u64, u64) {
-    let (cup, purse) = (cluster.get::<Cup>(TERMS.cup), cluster.get::<Purse>(TERMS.player));
-    let now_ms = cluster.now().duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
-    eventually(async || cluster.store().due(now_ms, None, 1).await.ok().filter(|due| due.items.is_empty()))
-        .await;
+async fn left(cluster: &Cluster) -> (u64, u64) {
+    let (cup, purse) = (cluster.get::<Cup>(3), cluster.get::<Purse>(7));
     eventually(async || Some((cup.free_seats().await.ok()?, purse.balance().await.ok()?))).await
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_first_decision_counts_and_retries_change_nothing() {
-    for (approve, end, left) in
-        [(true, Step::Approved, TAKEN), (false, Step::Cancelled(Reason::Rejected), UNTOUCHED)]
-    {
-        let cluster = start().await;
-        let entry = cluster.get::<Entry>(1);
-        assert!(entry.decide(approve).await.is_err());
-        assert_eq!([entry.apply(TERMS).await, entry.apply(TERMS).await], [Ok(()), Ok(())]);
-        assert!(entry.apply(Terms { fee: 1, ..TERMS }).await.is_err());
-        assert_eq!(settled(&cluster).await, TAKEN);
-
-        for decision in [approve, approve, !approve] {
-            assert_eq!(entry.decide(decision).await, Ok(end));
-        }
-        cluster.skip(2 * TIME_LIMIT).await;
-        entry.apply(TERMS).await.unwrap();
-        assert_eq!((settled(&cluster).await, entry.status().await), (left, Ok(end)));
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_declined_step_returns_only_what_was_taken() {
+async fn an_approved_entry_keeps_seat_and_fee() {
     let cluster = start().await;
-    let cases =
-        [(1, Terms { fee: 101, ..TERMS }, Reason::TooPoor), (2, Terms { cup: 4, ..TERMS }, Reason::Full)];
-    for (key, terms, reason) in cases {
-        cluster.get::<Entry>(key).apply(terms).await.unwrap();
-        reaches(&cluster, key, Step::Cancelled(reason)).await;
-        assert_eq!(settled(&cluster).await, UNTOUCHED);
-    }
-    assert_eq!(cluster.get::<Cup>(4).free_seats().await, Ok(0));
+    let (entrant, task) = (cluster.get::<Entrant>(7), cluster.task::<Entrant>(7, "entry"));
+    let entry = entrant.apply(3, 30).await.unwrap();
+    assert_eq!(task.skip_sleeps().await.state, TaskState::Waiting);
+    entrant.decide(entry, true).await.unwrap();
+    assert_eq!(task.finish().await.state, TaskState::Done);
+    assert_eq!((left(&cluster).await, entrant.withdraw().await), (TAKEN, Ok(false)));
+    assert_eq!(entrant.follow(0).next().await.unwrap().unwrap().result(), Some(()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_step_that_succeeds_after_the_time_limit_is_compensated() {
-    for (slow, step) in
-        [(Writes::of::<Cup>(TERMS.cup), Step::Reserving), (Writes::of::<Purse>(TERMS.player), Step::Paying)]
-    {
-        let cluster = start().await;
-        let trap = cluster.inject(slow, StoreFault::Hold);
-        cluster.get::<Entry>(1).apply(TERMS).await.unwrap();
-        trap.hit().await;
-        reaches(&cluster, 1, step).await;
-
-        cluster.skip(TIME_LIMIT).await;
-        reaches(&cluster, 1, Step::Cancelled(Reason::TimedOut)).await;
-        assert!(matches!(trap.release().await[..], [Ok(())]));
-        assert_eq!(settled(&cluster).await, UNTOUCHED);
-    }
+async fn a_declined_fee_and_a_withdrawal_give_everything_back() {
+    let cluster = start().await;
+    let (entrant, task) = (cluster.get::<Entrant>(7), cluster.task::<Entrant>(7, "entry"));
+    entrant.apply(3, 101).await.unwrap();
+    assert!(task.finish().await.error.unwrap().contains("too few coins"));
+    entrant.apply(3, 30).await.unwrap();
+    task.skip_sleeps().await;
+    assert_eq!(entrant.withdraw().await, Ok(true));
+    assert_eq!((task.finish().await.state, left(&cluster).await), (TaskState::Cancelled, UNTOUCHED));
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_crash_loses_or_doubles_a_seat_or_a_fee() {
-    assert!(Crashes::new(2, grains).run(nobody_decides).await >= 30);
-    for approve in [true, false] {
-        assert!(Crashes::new(2, grains).run(async |trial| a_judge_decides(trial, approve).await).await >= 5);
-    }
-}
-
-async fn nobody_decides(trial: &Trial) {
-    fill(trial, [1, 2]).await;
-    let entry = trial.get::<Entry>(1);
-    let process = async {
-        eventually(async || entry.apply(TERMS).await.ok()).await;
-        assert_eq!(settled(trial).await, TAKEN);
-        trial.skip(TIME_LIMIT).await;
+async fn an_entry_that_times_out_is_undone_through_a_crash_at_every_step() {
+    let scenario = async |trial: &Trial| {
+        fill(trial).await;
+        trial.get::<Entrant>(7).apply(3, 30).await.unwrap();
+        trial.with_crash(trial.task::<Entrant>(7, "entry").finish()).await;
+        assert_eq!(left(trial).await, UNTOUCHED);
+        assert_eq!(trial.get::<Entrant>(7).news().await.unwrap(), ["Failed(\"no judge came\")"]);
     };
-    trial.with_crash(process).await;
-    assert_eq!(settled(trial).await, UNTOUCHED);
-    reaches(trial, 1, Step::Cancelled(Reason::TimedOut)).await;
+    assert!(Crashes::new(2, grains).sample(20).run(scenario).await == 20);
 }
 
-async fn a_judge_decides(trial: &Trial, approve: bool) {
-    fill(trial, [1, 2]).await;
-    let entry = trial.get::<Entry>(1);
-    entry.apply(TERMS).await.expect("stored");
-    assert_eq!(settled(trial).await, TAKEN);
-    let end = trial.with_crash(eventually(async || entry.decide(approve).await.ok())).await;
-    trial.skip(TIME_LIMIT).await;
-    let expected =
-        if approve { (Step::Approved, TAKEN) } else { (Step::Cancelled(Reason::Rejected), UNTOUCHED) };
-    assert_eq!((end, settled(trial).await), expected);
+#[tokio::test(start_paused = true)]
+async fn a_player_is_offline_a_minute_after_the_last_heartbeat() {
+    let cluster = start().await;
+    let entrant = cluster.get::<Entrant>(7);
+    for _ in 0..3 {
+        entrant.heartbeat().await.unwrap();
+        pass(Duration::from_secs(50)).await;
+    }
+    assert_eq!(entrant.news().await.unwrap(), [""; 0]);
+    pass(Duration::from_secs(11)).await;
+    assert_eq!(entrant.news().await.unwrap(), ["offline"]);
 }

@@ -11,7 +11,7 @@ use millet_runtime::{
     GrainOptions, RuntimeBuilder,
     declared::{Declared, Program},
 };
-use millet_system_grains::topics::Registry;
+use millet_system_grains::{tasks::operate::METHOD as TASKS_METHOD, topics::Registry};
 
 use super::protobuf;
 
@@ -103,11 +103,15 @@ impl Build {
             true => self.program.states(ty, &made_up_key(ty.service.keys)),
             false => Err("a node shows its states only if its program calls `.build_name(…)`".into()),
         };
+        let has_tasks = ty.service.methods.iter().any(|info| info.name == TASKS_METHOD);
+        let tasks =
+            (has_tasks && states.is_ok()).then(|| self.program.tasks(ty, &made_up_key(ty.service.keys)));
         let methods = ty
             .service
             .methods
             .iter()
             .enumerate()
+            .filter(|(_, info)| info.name != TASKS_METHOD)
             .map(|(at, info)| (info.name.into(), self.method(ty, at, info)));
         let mut methods = methods.collect();
         if let Some(descriptors) = ty.service.descriptors {
@@ -120,6 +124,7 @@ impl Build {
             states: states.unwrap_or_default(),
             protobuf: ty.service.descriptors.is_some(),
             methods,
+            tasks: tasks.unwrap_or_default(),
             terms: Some(retentions(&ty.options)),
         }
     }

@@ -1,0 +1,75 @@
+//! What misuse and the limits get: a clear error, and nothing lost.
+
+use millet::{tasks::*, testing::*};
+
+use super::shop::*;
+
+async fn finish_odd(cluster: &Cluster, how: &str) -> TaskStatus {
+    cluster.get::<Order>(1).start_odd(how.into(), how.into()).await.unwrap();
+    cluster.task::<Order>(1, how).finish().await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_name_fails_the_task_after_its_compensations() {
+    let (cluster, outside) = start(1).await;
+    assert_says(finish_odd(&cluster, "twice").await.error, "is used twice; in a loop, add a key");
+    assert_eq!(
+        (outside.attempts(), coins(&cluster).await),
+        (vec!["hold".into(), "refund".into()], [100, 0, 0])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn too_many_steps_fail_the_task() {
+    let (cluster, _) = start(1).await;
+    assert_says(finish_odd(&cluster, "endless").await.error, "a task may have 1000 steps");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_that_cannot_be_stored_pauses_the_task() {
+    let (cluster, _) = start(1).await;
+    for (how, says) in [("odd keys", "its result cannot be stored"), ("large", "its result has 300002 bytes")]
+    {
+        let paused = finish_odd(&cluster, how).await;
+        assert_eq!((paused.state, paused.step.as_deref()), (TaskState::Paused, Some("value")));
+        assert_says(paused.error, says);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_that_no_task_can_take_is_refused() {
+    let (cluster, outside) = start(1).await;
+    let order = cluster.get::<Order>(1);
+    assert_says(order.say("none".into(), "hello".into()).await, "does not exist; start it first");
+    order.start_odd("deaf".into(), "rest".into()).await.unwrap();
+    for _ in 0..100 {
+        order.say("deaf".into(), "hello".into()).await.unwrap();
+    }
+    assert_says(order.say("deaf".into(), "hello".into()).await, "has 100 signals that it has not taken");
+
+    outside.slow("settle", 60 * SECOND);
+    let id = order.place(10).await.unwrap();
+    task(&cluster).skip_sleeps().await;
+    order.approve(id, true).await.unwrap();
+    outside.has_begun("settle", 1).await;
+    assert_says(order.approve(id, false).await, "no longer waits for it");
+    assert_says(order.place_again(10).await, "can no longer be cancelled");
+    task(&cluster).finish().await;
+    assert_says(order.approve(id, false).await, "has ended");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_whose_start_is_refused_stores_nothing() {
+    let (cluster, _) = start(1).await;
+    let order = cluster.get::<Order>(1);
+    assert_says(order.start_odd(String::new(), "rest".into()).await, "has 1 to 256 bytes");
+    assert_says(order.start_odd("long".into(), "x".repeat(300_000)).await, "keep it in a grain");
+    assert_says(order.set_alarms(1001, DAY).await, "a grain may have 1000 tasks");
+    assert_eq!((heard(&cluster).await.len(), order.task_count().await), (0, Ok(0)));
+
+    order.set_alarms(1000, DAY).await.unwrap();
+    cluster.skip(DAY).await;
+    let all = eventually(async || Some(heard(&cluster).await).filter(|all| all.len() >= 1000)).await;
+    assert_eq!(all, Vec::from_iter((0..1000).map(|n| format!("ring {n} in 1"))));
+    assert_eq!(order.task_count().await, Ok(100));
+}
