@@ -1,9 +1,11 @@
 //! `milletctl sdk`: typed routes and events for clients, generated from an application's sources. No node is asked.
 //! `install` writes the SDKs themselves.
 
+mod client_folder;
+pub mod generated;
 pub mod install;
 
-use std::{fs, path::PathBuf};
+use std::{fs, io, path::PathBuf};
 
 use clap::{Args, Subcommand};
 use millet_stub_gen::{csharp, gdscript, typescript};
@@ -54,7 +56,7 @@ pub struct Files {
     /// A folder in which imports of .proto files are looked up; may be repeated
     #[arg(short = 'I', long = "include", value_name = "DIR")]
     includes: Vec<PathBuf>,
-    /// The file to write instead of standard output
+    /// The file to write instead of standard output; one that milletctl has not generated is never replaced
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -89,8 +91,14 @@ pub fn run(command: &Command) -> Result<Done, Trouble> {
     let mut answer = match out {
         Some(file) => {
             let shown = file.display().to_string();
-            fs::write(file, &module.code).map_err(|e| {
-                Trouble::new(Exit::Failed, format!("{shown}: {e}"), "name a file that can be written")
+            generated::check_replaceable(file).and_then(|()| fs::write(file, &module.code)).map_err(|e| {
+                let (exit, next) = match e.kind() {
+                    io::ErrorKind::AlreadyExists => {
+                        (Exit::Conflict, "name another file, or move this one away")
+                    }
+                    _ => (Exit::Failed, "name a file that can be written"),
+                };
+                Trouble::new(exit, format!("{shown}: {e}"), next)
             })?;
             let (routes, events) =
                 (count(module.routes as u64, "route"), count(module.events as u64, "event"));

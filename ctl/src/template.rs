@@ -197,17 +197,25 @@ fn sdk_and_types(template: Template, dir: &Path) -> Result<Vec<(String, Vec<u8>)
 
 /// The folder's name, if cargo takes it for a package.
 fn package(dir: &Path) -> Result<String, Trouble> {
-    let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let is_good = name.starts_with(|c: char| c.is_ascii_alphabetic())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
-        && !matches!(name, "test" | "core" | "std" | "millet" | "tokio" | "anyhow" | "serde");
-    match is_good {
-        true => Ok(name.to_owned()),
-        false => Err(Trouble::usage(
-            format!("{name:?} is no name for a package"),
-            "name a folder of letters, digits, - and _, such as my-grains",
-        )),
-    }
+    // The folder `.` has its name only in the whole path.
+    let whole = std::path::absolute(dir).unwrap_or_default();
+    let name = whole.file_name().unwrap_or_default().to_string_lossy();
+    let why = match &*name {
+        "test" | "core" | "std" => "a library of Rust has it",
+        "millet" | "tokio" | "anyhow" | "serde" => "a dependency of the project has it",
+        "build" | "deps" | "examples" | "incremental" => {
+            "cargo keeps a folder of that name beside the program"
+        }
+        _ if !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_')) => {
+            "it may have only ASCII letters, digits, - and _"
+        }
+        _ if !name.starts_with(|c: char| c.is_ascii_alphabetic()) => "it must begin with a letter",
+        _ => return Ok(name.into_owned()),
+    };
+    Err(Trouble::usage(
+        format!("{name:?} is no name for a package: {why}"),
+        "name another folder, such as my-game",
+    ))
 }
 
 /// Where the package in this folder of Millet's comes from, as TOML.
@@ -235,8 +243,18 @@ mod tests {
     #[test]
     fn a_folder_names_its_package() {
         assert_eq!(package(Path::new("a/my-grains")).expect("good"), "my-grains");
-        for bad in ["a/9lives", "a b", "..", "core", "a/é"] {
-            assert_eq!(package(Path::new(bad)).map_err(|t| t.exit), Err(Exit::Usage), "{bad}");
+        assert_eq!(package(Path::new(".")).expect("the tests' own folder"), "ctl");
+        for (bad, why) in [
+            ("a/2048", "begin with a letter"),
+            ("..", "begin with a letter"),
+            ("a b", "only ASCII letters"),
+            ("a/é", "only ASCII letters"),
+            ("test", "a library of Rust"),
+            ("millet", "a dependency"),
+            ("build", "cargo keeps a folder"),
+        ] {
+            let trouble = package(Path::new(bad)).expect_err(bad);
+            assert!(trouble.exit == Exit::Usage && trouble.what.contains(why), "{trouble:?}");
         }
     }
 }

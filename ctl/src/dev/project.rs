@@ -10,6 +10,7 @@ use millet_stub_gen::{csharp, gdscript, typescript};
 use serde::Deserialize;
 
 use super::{at, say};
+use crate::sdk::generated;
 
 /// A project's settings. Paths are relative to its folder.
 #[derive(Deserialize, Default, Debug)]
@@ -75,6 +76,8 @@ fn write(file: &Path, module: &typescript::Module) -> Result<(), String> {
     if fs::read_to_string(file).is_ok_and(|old| old == module.code) {
         return Ok(());
     }
+    generated::check_replaceable(file)
+        .map_err(|e| format!("{e}; name another file in Cargo.toml, or move this one away"))?;
     let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
     folder.and_then(|()| fs::write(file, &module.code)).map_err(|e| e.to_string())?;
     module.warnings.iter().for_each(say);
@@ -92,5 +95,26 @@ mod tests {
         let with = |line: &str| Project::parse(&format!("[package.metadata.millet.dev]\n{line}"));
         assert_eq!(with("env.MILLET_LOG = 'warn'").unwrap().env["MILLET_LOG"], "warn");
         assert!(with("typscript = 'api.ts'").unwrap_err().to_string().contains("typscript"));
+    }
+
+    #[test]
+    fn a_typed_client_replaces_its_own_file_and_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let (root, files) = (dir.path(), ["api.ts", "Api.cs", "api.gd"]);
+        let settings =
+            "sources = ['grains.rs']\ntypescript = 'api.ts'\ncsharp = 'Api.cs'\ngdscript = 'api.gd'";
+        let project = Project::parse(&format!("[package.metadata.millet.dev]\n{settings}")).unwrap();
+        let write_with = |method: &str| {
+            let grain = format!("impl Hero {{ #[client] async fn {method}(&self) {{}} }}");
+            fs::write(root.join("grains.rs"), format!("#[millet::grain(name = \"t.Hero\")] {grain}"))
+                .unwrap();
+            project.write_clients(root);
+            files.map(|file| fs::read_to_string(root.join(file)).unwrap())
+        };
+        for method in ["jump", "swim"] {
+            assert!(write_with(method).iter().all(|text| text.contains(method)), "{method}");
+        }
+        files.iter().for_each(|file| fs::write(root.join(file), "mine").unwrap());
+        assert_eq!(write_with("fly"), ["mine"; 3]);
     }
 }

@@ -10,6 +10,7 @@ use std::{
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
 
+use super::client_folder;
 use crate::{
     exit::{Exit, Trouble},
     output::Answer,
@@ -69,6 +70,10 @@ pub fn run(Install { sdk, dir, replace }: &Install) -> Result<Answer, Trouble> {
     if !dir.is_dir() {
         let what = format!("{} is no folder", dir.display());
         return Err(Trouble::new(Exit::NotFound, what, "name the folder of the client's project"));
+    }
+    match sdk {
+        Sdk::Typescript => client_folder::check(dir, "package.json", "npm init")?,
+        Sdk::Godot => client_folder::check(dir, "project.godot", "Godot's project manager")?,
     }
     let (folder, files) = (dir.join(sdk.folder()), sdk.files());
     let shown = folder.display().to_string();
@@ -158,6 +163,7 @@ mod tests {
     #[test]
     fn an_upgrade_overwrites_only_when_asked_and_deletes_nothing() {
         let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("project.godot"), "").unwrap();
         let install = |replace| run(&Install { sdk: Sdk::Godot, dir: dir.path().to_owned(), replace });
         assert!(install(false).is_ok_and(|answer| answer.notes.is_empty()));
         let [changed, old, id] = ["client.gd", "internal/old.gd", "client.gd.uid"]
@@ -169,5 +175,15 @@ mod tests {
         let notes = install(true).unwrap().notes;
         assert!(matches!(&notes[..], [note] if note.contains("old.gd is no part")), "{notes:?}");
         assert_eq!([changed, old, id].map(|file| is_mine(&file)), [false, true, true]);
+    }
+
+    #[test]
+    fn a_folder_that_is_no_project_gets_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        for sdk in [Sdk::Godot, Sdk::Typescript] {
+            let trouble = run(&Install { sdk, dir: dir.path().to_owned(), replace: true }).err().unwrap();
+            assert_eq!(trouble.exit, Exit::NotFound);
+        }
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 }
