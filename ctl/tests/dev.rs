@@ -11,12 +11,15 @@ use std::{
 
 use millet::{
     Node,
+    all::{CallResult, ConfirmedPush as _, CounterCtx as _, TopicCtx as _},
     config::Config,
+    confirmed::Confirmed,
     edge::{
         Socket,
         bot::{Bot, Dial, Options},
     },
     prelude::*,
+    topics::Topic,
 };
 use millet_testkit::{free_addresses, test_name, until_async, until_some};
 use serde_json::{Value, json};
@@ -67,6 +70,25 @@ impl Gamer {
     async fn reach(&mut self, _ctx: &Ctx<Self>, level: u64) -> String {
         *self.level = level.max(*self.level);
         format!("{} {}", env::var(BUILD).unwrap_or_default(), *self.level)
+    }
+
+    /// This and the next two need a call of the builder, which the node lacks.
+    #[client(any)]
+    async fn push(&mut self, ctx: &Ctx<Self>) -> CallResult<()> {
+        Ok(ctx.user("ada").push_confirmed(ctx, Confirmed::json("gift", "1")?)?)
+    }
+
+    #[client(any)]
+    async fn count(&mut self, ctx: &Ctx<Self>) -> CallResult<u64> {
+        Ok(ctx.id_sequence("items").next().await?)
+    }
+
+    #[client(any)]
+    async fn publish(&mut self, ctx: &Ctx<Self>) -> CallResult<()> {
+        const NEWS: Topic<u64> = Topic::new("news");
+        // After a change, the player is told only that the outcome is unknown.
+        *self.level += 1;
+        Ok(ctx.topic(&NEWS).publish("key", &1)?)
     }
 }
 
@@ -253,6 +275,28 @@ async fn a_player_keeps_session_and_state_through_good_and_bad_saves() {
     assert!(Command::new("sh").args(["-c", &interrupt]).status().await.unwrap().success());
     assert!(dev.wait().await.unwrap().success());
     assert_eq!(project.read("three-node-1"), "true", "the node leaves before the command ends");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_names_the_call_that_the_builder_lacks() {
+    if let Ok(build) = env::var(BUILD) {
+        return be_a_node(&build).await;
+    }
+    let mut project = Project::new();
+    project.save("level", &node("one"));
+    let mut dev = project.start("1");
+    project.logs(READY).await;
+    let ada = project.player().await;
+    for (method, missing) in
+        [("push", ".confirmed_pushes()"), ("count", ".counters()"), ("publish", ".topics(")]
+    {
+        // Each has a grain of its own, because the gateway holds a grain's next call after an unknown outcome.
+        ada.call(&format!("test.Gamer/{method}.{method}"), json!({})).await.expect_err(method);
+        project.logs(&format!("a client's call has failed route=test.Gamer.{method}")).await;
+        project.logs(missing).await;
+    }
+    dev.kill().await.unwrap();
+    until_async("the node leaves", async || !project.read("one-node-1").is_empty(), LIMIT).await;
 }
 
 #[tokio::test]

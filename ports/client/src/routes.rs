@@ -1,6 +1,9 @@
 //! What clients may call: the methods that are marked for them, and nothing else (E28).
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use bytes::Bytes;
 use millet_core::{
@@ -76,6 +79,8 @@ pub(crate) struct Route {
     pub(crate) mark: ClientMark,
     pub(crate) repeat: Option<Repeat>,
     pub(crate) codec: Box<dyn Codec>,
+    /// Counts the failed calls whose reason only the log tells.
+    pub(crate) failures: AtomicU64,
 }
 
 impl Route {
@@ -150,7 +155,8 @@ impl Routes {
                     self.repeatable.entry(service.name).or_default().insert(name, repeat.name());
                 }
                 let whole = format!("{}.{name}", service.name).into();
-                let route = Route { name: whole, ty, keys, method, mark, repeat, codec };
+                let route =
+                    Route { name: whole, ty, keys, method, mark, repeat, codec, failures: AtomicU64::new(0) };
                 self.routes.entry(service.name).or_default().insert(name, Arc::new(route));
             }
             ClientMark::Joined | ClientMark::Left => {

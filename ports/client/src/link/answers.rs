@@ -25,19 +25,25 @@ impl Link {
             }
             Err(CallError::Platform(error)) => {
                 tracing::debug!(connection = %self.id, %error, "a client's call failed");
-                self.log_abort(&call, error.kind());
+                self.log_reason(&call, error.kind());
                 platform_error(error.kind())
             }
         };
         self.deliver(call, Err(error), ran, now);
     }
 
-    /// An abort is often a mistake in the program, and the client is not told its reason.
-    fn log_abort(&self, call: &Call, kind: &ErrorKind) {
+    /// A failure is often a mistake in the program, such as a node without `.counters()`, and the client is not told
+    /// its reason. Each route counts alone, so that the first failure of one is logged however often others fail.
+    fn log_reason(&self, call: &Call, kind: &ErrorKind) {
         if matches!(kind, ErrorKind::Aborted { .. }) {
             let count = self.policy.aborts.fetch_add(1, Relaxed) + 1;
             if count.is_power_of_two() {
                 tracing::warn!(route = %call.route.name, why = kind.to_string(), count, "a client's transaction was aborted");
+            }
+        } else if !is_the_clients(kind) {
+            let count = call.route.failures.fetch_add(1, Relaxed) + 1;
+            if count.is_power_of_two() {
+                tracing::warn!(route = %call.route.name, why = kind.to_string(), count, "a client's call has failed");
             }
         }
     }
@@ -112,7 +118,11 @@ pub(super) fn platform_error(kind: &ErrorKind) -> (Value, &'static str) {
         Ran::Yes => ("yes", "the call has failed while it ran"),
         Ran::Unknown => ("unknown", "the call may have run; read back before repeating it"),
     };
-    let is_the_clients = matches!(kind, ErrorKind::BadArgument { .. } | ErrorKind::BadKey { .. });
-    let message = if is_the_clients { kind.to_string() } else { message.to_owned() };
+    let message = if is_the_clients(kind) { kind.to_string() } else { message.to_owned() };
     (json!({ "code": 500, "error": kind.name(), "message": message }), ran)
+}
+
+/// Whether the client has caused the error, and gets its text.
+fn is_the_clients(kind: &ErrorKind) -> bool {
+    matches!(kind, ErrorKind::BadArgument { .. } | ErrorKind::BadKey { .. })
 }
