@@ -9,6 +9,8 @@ import { examples, methods, parseArguments, route } from "./routes.js";
 const MOST_ENTRIES = 200;
 /** Changes that come closer together are drawn at once. */
 const DRAW_MS = 50;
+/** Between two looks at the build that runs. A reload keeps the session, so the connection does not tell of it. */
+const RELOAD_MS = 1000;
 const CALLABLE = ["client(open)", "client(any)", "client"];
 
 const [session, watched, entries, outcome] = [h("div"), h("div"), h("div"), h("div", { role: "status" })];
@@ -86,8 +88,10 @@ function showExample() {
 
 /** A save may have changed the methods. */
 async function reload() {
-  game = await readGame().catch(() => game);
-  offer();
+  const known = game;
+  if (!document.hidden) game = await readGame().catch(() => known);
+  if (game !== known && JSON.stringify(game) !== JSON.stringify(known)) offer();
+  setTimeout(reload, RELOAD_MS);
 }
 
 /** @param {Record<string, string>} values */
@@ -130,6 +134,6 @@ replace(byId("view"), [
 entries.append(nothing);
 byId("console").setAttribute("href", game.console);
 routes.onchange = showExample;
-addEventListener("focus", reload);
+setTimeout(reload, RELOAD_MS);
 offer();
 player.connect();

@@ -4,6 +4,8 @@ import { overhearing } from "./names.js";
 
 /** Further names of events are reported, and get no handler. */
 const MOST_NAMES = 1000;
+/** `connect` ends with one of these if no node has been ready for 30 s, as during a first build. */
+const NOT_READY = ["disconnected", "deadline", "busy", "crowded", "full"];
 
 /** @typedef {{kind: "answer" | "event" | "error", title: string, value?: unknown}} Entry */
 /** @typedef {{state: import("@millet/client").ViewState<unknown>, stop?: () => void}} Watch */
@@ -32,11 +34,16 @@ export class Player {
     this.me = undefined;
     this.onChange();
     const options = { token, signal, onError: fail, WebSocket: overhearing((name) => this.hear(name)) };
-    /** @type {Client | void} */
-    const me = await Millet.connect(this.gateway, options).catch((error) => void fail(error));
-    if (!me) {
+    /** @type {Client} */
+    let me;
+    try {
+      me = await Millet.connect(this.gateway, options);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error instanceof Millet.MilletError && NOT_READY.includes(error.error)) return void this.connect(token);
+      fail(error);
       // After a refused token, the player can still log in by a method.
-      if (token && !signal.aborted) this.connect();
+      if (token) this.connect();
       return;
     }
     this.me = me;
@@ -66,7 +73,7 @@ export class Player {
     /** @type {Entry} */
     let entry;
     try {
-      if (!this.me) throw new Error("There is no connection. Reload the page when milletctl dev is ready.");
+      if (!this.me) throw new Error("There is no connection. Wait until milletctl dev is ready.");
       entry = { kind: "answer", title: route, value: await this.me.request(route, args) };
     } catch (value) {
       entry = { kind: "error", title: route, value };

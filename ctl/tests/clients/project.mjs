@@ -5,7 +5,7 @@ import { ok } from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { createHmac, randomInt } from "node:crypto";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -33,14 +33,18 @@ export async function run(cwd, env, command, ...args) {
   return stdout + stderr;
 }
 
-/** Runs a new project until test `t` ends. */
-export async function startProject(t, template) {
+/** Runs a new project until test `t` ends. Its first build lasts until `whileBuilding` has ended. */
+export async function startProject(t, template, whileBuilding) {
   const [milletctl, dir, base] = [program("milletctl"), join(scratch, template), await freeBase()];
   await run(".", {}, milletctl, "new", template, dir, "--millet-path", "../..");
   const executable = join(dir, "server");
   writeFileSync(executable, `#!/bin/sh\nexec "${program("examples/tap-race")}" "$@"\n`, { mode: 0o755 });
   writeFileSync(`${executable}.d`, "");
-  writeFileSync(join(dir, "build"), `echo '${JSON.stringify({ executable })}'\n`);
+  const wait = "echo compiling >&2; while [ -e slow ]; do sleep 0.1; done";
+  writeFileSync(join(dir, "build"), `${wait}\necho '${JSON.stringify({ executable })}'\n`);
+  writeFileSync(join(dir, "slow"), "");
+  // Users serve it with Vite. Here the built client is the project's page.
+  if (template === "react") appendFileSync(join(dir, "Cargo.toml"), 'page = "web/dist"\n');
 
   writeFileSync(join(dir, "key"), `hs256:${SECRET}`, { mode: 0o600 });
   const env = {
@@ -56,10 +60,15 @@ export async function startProject(t, template) {
   process.on("exit", () => dev.kill("SIGKILL"));
   let log = "";
   dev.stderr.setEncoding("utf8").on("data", (text) => (log += text));
+  const reset = () => dev.stdin.write("reset\n");
+  const project = { dir, page: `http://127.0.0.1:${base}`, gateway: `ws://127.0.0.1:${base + 3}`, reset };
+  await until(() => log.includes("compiling") || dev.exitCode !== null, COMMAND_MS);
+  ok(dev.exitCode === null, log);
+  await whileBuilding(project).finally(() => rmSync(join(dir, "slow")));
   await until(() => /\| ready:|waiting for a save/.test(log) || dev.exitCode !== null, COMMAND_MS);
   ok(log.includes("| ready:"), log);
   ok(!log.includes("| wrote") || template === "game", `the types of a new project are not current:\n${log}`);
-  return { dir, page: `http://127.0.0.1:${base}`, gateway: `ws://127.0.0.1:${base + 3}` };
+  return project;
 }
 
 /** The first of some free ports, below those that the system hands out. */

@@ -2,11 +2,11 @@
 // SCREENSHOTS names a folder for pictures.
 
 import { deepEqual, equal, match, ok } from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { startChromium } from "../../../sdk/typescript/test/rig.js";
+import { startChromium, until } from "../../../sdk/typescript/test/rig.js";
 import { run, startProject, token } from "./project.mjs";
 
 const axe = createRequire(resolve("package.json"))("axe-core");
@@ -26,12 +26,39 @@ async function fits(page, name) {
   deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), []);
 }
 
-test("the page plays, fits a phone, and leads to a console that does too", async (t) => {
-  const project = await startProject(t, "game");
-  const browser = await startChromium();
-  t.after(() => browser.close());
+async function newContext(browser) {
   const context = await browser.newContext();
   context.setDefaultTimeout(60_000);
+  return context;
+}
+
+/** Opens a page while no node runs, and moves its clock beyond the 30 s for which `connect` waits. */
+async function openEarly(context, url) {
+  const page = await context.newPage();
+  await page.clock.install();
+  await page.addInitScript(`WebSocket = class extends WebSocket {
+    constructor(url) { super(url); globalThis.hasDialled = true; }
+  }`);
+  await page.goto(url);
+  await until(() => page.evaluate("globalThis.hasDialled"));
+  await page.clock.fastForward(31_000);
+  return page;
+}
+
+test("the page waits for the first build, plays, fits a phone, and leads to a console that does too", async (t) => {
+  const browser = await startChromium();
+  t.after(() => browser.close());
+  let early, player;
+  const project = await startProject(t, "game", async ({ page }) => {
+    early = await openEarly(await newContext(browser), page);
+    player = await openEarly(await newContext(browser), `${page}/.millet/player/`);
+  });
+  await early.locator("#login").waitFor();
+  await player.getByText("online").waitFor();
+  await player.locator("option", { hasText: "game.Race.tap" }).waitFor({ state: "attached" });
+  await Promise.all([early.close(), player.close()]);
+
+  const context = await newContext(browser);
   let page;
   for (const [name, taps] of [["bob", 4], ["ada", 7]]) {
     page = await context.newPage();
@@ -110,22 +137,37 @@ async function tryTestPlayer(page) {
   deepEqual(errors, []);
 }
 
-test("the React client builds, and passes its own tests", async (t) => {
-  const { dir, gateway } = await startProject(t, "react");
-  const npm = (...args) => run(join(dir, "web"), { VITE_GATEWAY: gateway }, "npm", ...args);
-  await npm("install", "--prefer-offline", "--no-audit", "--no-fund");
-  await npm("run", "build");
+test("the React client builds, waits for the server's first build, and passes its own tests", async (t) => {
+  const browser = await startChromium();
+  t.after(() => browser.close());
+  let npm, early;
+  const { dir } = await startProject(t, "react", async ({ dir, page, gateway }) => {
+    npm = (...args) => run(join(dir, "web"), { VITE_GATEWAY: gateway }, "npm", ...args);
+    await npm("install", "--prefer-offline", "--no-audit", "--no-fund");
+    await npm("run", "build");
+    early = await openEarly(await newContext(browser), page);
+  });
+  await early.locator("#login").waitFor();
   match(await npm("test"), /Tests +3 passed/);
   const inNode = `import("@millet/client").then(({ connect }) => console.log(typeof connect))`;
   match(await run(join(dir, "web"), {}, process.execPath, "--eval", inNode), /^function/);
 });
 
-test("the Godot client passes its own test, with warnings as errors", async (t) => {
-  const { dir, gateway } = await startProject(t, "godot");
-  cpSync("../godot/test/warnings.cfg", join(dir, "godot/override.cfg"));
-  const home = join(dir, ".home");
-  const env = { MILLET_GATEWAY: gateway, XDG_CONFIG_HOME: home, XDG_DATA_HOME: home, XDG_CACHE_HOME: home };
-  const godot = (...args) => run(dir, env, process.env.GODOT, "--path", "godot", "--headless", "--no-header", ...args);
-  await godot("--import");
+test("the Godot client waits for the first build, and passes its own test, with warnings as errors", async (t) => {
+  let godot, early;
+  const has = (dir, step) => until(() => existsSync(join(dir, "godot", step)));
+  const { dir, reset } = await startProject(t, "godot", async ({ dir, gateway }) => {
+    cpSync("../godot/test/warnings.cfg", join(dir, "godot/override.cfg"));
+    cpSync("../../ctl/tests/clients/godot", join(dir, "godot"), { recursive: true });
+    const home = join(dir, ".home");
+    const env = { MILLET_GATEWAY: gateway, XDG_CONFIG_HOME: home, XDG_DATA_HOME: home, XDG_CACHE_HOME: home };
+    godot = (...args) => run(dir, env, process.env.GODOT, "--path", "godot", "--headless", "--no-header", ...args);
+    await godot("--import");
+    early = godot("early.tscn");
+    await Promise.race([early, has(dir, "timed-out")]);
+  });
+  await Promise.race([early, has(dir, "logged-in")]);
+  reset();
+  equal((await early).trim(), "passed");
   equal((await godot("test.tscn")).trim(), "passed");
 });

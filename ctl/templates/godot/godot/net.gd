@@ -15,23 +15,32 @@ func _ready() -> void:
 
 ## Returns null, or why the login has failed.
 func log_in(user: String) -> MilletError:
-	# A client whose session has ended, as after a reset of the server, cannot be used again.
+	# A client that has gone offline, as after a kick, cannot be used again.
 	if me.state == MilletClient.State.OFFLINE:
-		me.queue_free()
 		_connect()
 	var result := await Api.LoginGrain.new(me).enter(user)
 	changed.emit(result.error)
 	return result.error
 
 
-func _connect() -> void:
+## Replaces the client. [param loss] is why the former one has ended, for the player to read.
+func _connect(loss: MilletError = null) -> void:
+	if me:
+		me.queue_free()
 	me = MilletClient.new()
 	add_child(me)
-	me.state_changed.connect(_on_state_changed)
 	var named := OS.get_environment("MILLET_GATEWAY")
-	# Requests wait for the connection, and `state_changed` reports a failure.
-	me.start([named if named else GATEWAY])
+	var error := await me.start([named if named else GATEWAY])
+	if error and (error.may_reconnect or error.name == "deadline"):
+		# No server has been ready for 30 s. Its first build takes longer.
+		_connect(loss)
+		return
+	me.state_changed.connect(_on_state_changed)
+	changed.emit(error if error else loss)
 
 
-func _on_state_changed(_state: MilletClient.State, why: MilletError) -> void:
+func _on_state_changed(state: MilletClient.State, why: MilletError) -> void:
+	# The server has forgotten the session, as after a reset.
+	if state == MilletClient.State.OFFLINE and why.name == "session_ended":
+		_connect(why)
 	changed.emit(why)

@@ -1,6 +1,6 @@
 // The connection to the gateway, and who is logged in.
 
-import { type Client, connect, type State } from "@millet/client";
+import { type Client, connect, MilletError, type State } from "@millet/client";
 import { useEffect, useState } from "react";
 import { type Events, Login } from "./api";
 
@@ -16,6 +16,20 @@ interface Session {
 
 const read = (me: Me): Session => ({ me, user: me.user, state: me.state });
 
+/** `connect` ends with one of these if no server has been ready for 30 s. Other errors are refusals. */
+const NOT_READY = ["disconnected", "deadline", "busy", "crowded", "full"];
+
+/** Waits as long as it takes, because the server's first build needs minutes. */
+async function connectWhenReady(signal: AbortSignal): Promise<Me> {
+  for (;;) {
+    try {
+      return await connect<Events>(GATEWAY, { signal });
+    } catch (error) {
+      if (!(error instanceof MilletError && NOT_READY.includes(error.error))) throw error;
+    }
+  }
+}
+
 /** Connects while the component is mounted. After a reload, the session resumes and `user` is set. */
 export function useSession(complain: (error?: Error) => void) {
   const [session, setSession] = useState<Session>({ state: "connecting" });
@@ -29,7 +43,7 @@ export function useSession(complain: (error?: Error) => void) {
       complain(error);
     }
     async function start() {
-      const me = await connect<Events>(GATEWAY, { signal: effect.signal });
+      const me = await connectWhenReady(effect.signal);
       setSession(read(me));
       me.on("state", (state, why) => {
         if (effect.signal.aborted) return;
