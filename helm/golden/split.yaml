@@ -984,6 +984,13 @@ spec:
           annotations:
             summary: "Turns of {{ $labels.type }} keep panicking."
             runbook_url: docs/operate/alerts.md#grains-fail
+        - alert: MilletTurnsStopped
+          expr: "sum(rate(millet_turns_stopped_total{namespace=\"play\",service=\"game-millet-admin\"}[5m])) \u003e 0"
+          for: 10m
+          labels: { severity: warning, namespace: "play", service: game-millet-admin }
+          annotations:
+            summary: "Turns keep being stopped at their limit."
+            runbook_url: docs/operate/stuck-turn.md
         - alert: MilletActivationsFail
           expr: "sum by (type) (rate(millet_activations_failed_total{namespace=\"play\",service=\"game-millet-admin\"}[5m])) \u003e 0"
           for: 10m

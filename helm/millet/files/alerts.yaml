@@ -209,6 +209,12 @@
   says: "Turns of {{ $labels.type }} keep panicking."
   page: alerts
   section: grains-fail
+- alert: MilletTurnsStopped
+  expr: sum(rate(millet_turns_stopped_total{SEL}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "Turns keep being stopped at their limit."
+  page: stuck-turn
 - alert: MilletActivationsFail
   expr: sum by (type) (rate(millet_activations_failed_total{SEL}[5m])) > 0
   for: 10m
