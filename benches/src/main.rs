@@ -6,7 +6,7 @@
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
 //! `sweeps`: how cost grows, one file each; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
-//! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends.
+//! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends. `sleeping`: many sleeping tasks.
 
 mod bare;
 mod child;
@@ -23,6 +23,7 @@ mod reminders;
 mod replica;
 mod row;
 mod rows;
+mod sleeping;
 mod solo;
 mod stored;
 mod sweep;
@@ -47,6 +48,7 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches count NAME OPS
        millet-benches reminders kill|idle COUNT
        millet-benches timed COUNT GRAINS AFTER_S SPREAD_S
+       millet-benches sleeping COUNT GRAINS AFTER_S
        millet-benches moves migrate GRAINS | restart ROUNDS";
 
 fn main() -> ExitCode {
@@ -79,6 +81,7 @@ fn act(words: &[&str]) -> Result<()> {
             println!("{}", reminders::idle(count.parse().context("COUNT is a number")?)?)
         }
         ["timed", words @ ..] => println!("{}", timed::run(words)?),
+        ["sleeping", words @ ..] => println!("{}", sleeping::run(words)?),
         ["moves", "migrate", grains] => {
             println!("{}", moves::migrate(grains.parse().context("GRAINS is a number")?)?)
         }

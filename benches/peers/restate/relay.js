@@ -1,7 +1,8 @@
-// The virtual objects of the row `commit-send`, as in benches/src/rows/commit/send.rs.
+// The virtual objects of the rows `commit-send` and `commit-task`, as in benches/src/rows/commit.
 //
 // Usage: node relay.js ADMIN INGRESS KEYS. It prints one line when it is ready, and one for each line of its input:
 // `relay TURNS SEED...` runs a chain for each seed, and `counts` prints every object's count.
+// `steps TASKS STEPS` runs a chain of tasks in every object, and then prints the counts.
 
 import { once } from "node:events";
 import { createServer } from "node:http2";
@@ -20,7 +21,7 @@ Promise.withResolvers ??= () => {
 const [admin, ingress, keys] = process.argv.slice(2);
 const START_MS = 120_000;
 
-/** The chains under way, by their first seed, each with the function that reports its end. */
+/** The chains under way, by their first seed or their object, each with the function that reports its end. */
 const running = new Map();
 
 const account = restate.object({
@@ -31,6 +32,13 @@ const account = restate.object({
       if (turns === 1) return running.get(chain)?.();
       const next = (seed * 48_271) % 2_147_483_647;
       ctx.objectSendClient(account, String(next % keys)).relay({ chain, seed: next, turns: turns - 1 });
+    },
+    async steps(ctx, { tasks, steps }) {
+      let sum = 0;
+      for (let n = 0; n < steps; n++) sum = await ctx.run(`add/${n}`, () => sum + 1);
+      ctx.set("count", ((await ctx.get("count")) ?? 0) + sum);
+      if (tasks === 1) return running.get(ctx.key)?.();
+      ctx.objectSendClient(account, ctx.key).steps({ tasks: tasks - 1, steps });
     },
     count: async (ctx) => (await ctx.get("count")) ?? 0,
   },
@@ -55,11 +63,22 @@ async function whenStarted(request) {
   }
 }
 
-async function relay(seed, turns) {
-  const ended = new Promise((resolve) => running.set(seed, resolve));
-  await post(ingress, `account/${seed % keys}/relay/send`, { chain: seed, seed, turns });
+/** Sends the first call of a chain, and waits for the last. */
+async function run(chain, handler, body) {
+  const ended = new Promise((resolve) => running.set(chain, resolve));
+  await post(ingress, `account/${handler}/send`, body);
   await ended;
-  running.delete(seed);
+  running.delete(chain);
+}
+
+async function relay(turns, ...seeds) {
+  await Promise.all(seeds.map((seed) => run(seed, `${seed % keys}/relay`, { chain: seed, seed, turns })));
+  return [];
+}
+
+async function steps(tasks, steps) {
+  await Promise.all(Array.from({ length: keys }, (_, key) => run(`${key}`, `${key}/steps`, { tasks, steps })));
+  return counts();
 }
 
 async function counts() {
@@ -79,8 +98,8 @@ await whenStarted(counts);
 console.log("ready");
 
 for await (const line of createInterface(process.stdin)) {
-  const [task, turns, ...seeds] = line.split(" ");
-  await Promise.all(seeds.map((seed) => relay(Number(seed), Number(turns))));
-  console.log(["ready", ...(task === "counts" ? await counts() : [])].join(" "));
+  const [task, ...numbers] = line.split(" ");
+  const answer = await { relay, steps, counts }[task](...numbers.map(Number));
+  console.log(["ready", ...answer].join(" "));
 }
 process.exit();

@@ -43,6 +43,7 @@ pub const ROWS: &[Row] = &[
     commit::transfer::UNIFORM,
     commit::transfer::SKEWED,
     commit::send::ROW,
+    commit::task::ROW,
     commit::hot::ROW,
     commit::topic::ROW,
     commit::slow_store::READERS,

@@ -13,6 +13,7 @@ use millet_runtime::commit::Counter;
 use super::{
     grain::{Account, AccountService, EVENTS, IS_HOT},
     load::wait,
+    task::Runner,
 };
 use crate::{child::Child, floors::sql::Copies, host::Members, node::with_node, row::Figures};
 
@@ -28,6 +29,8 @@ pub enum Hosting {
     Hot,
     /// The same as `Local`, with the topic.
     WithTopic,
+    /// In place of accounts, the callers' process hosts grains with stored tasks.
+    WithTasks,
     /// In so many other processes, with a member for each copy.
     Apart(usize, Copies),
 }
@@ -60,6 +63,7 @@ impl Bank {
         let (worker, hosts) = match hosting {
             Hosting::Local | Hosting::Hot => (worker.grain::<Account>(), Vec::new()),
             Hosting::WithTopic => (worker.grain::<Account>().topics(&[&EVENTS]), Vec::new()),
+            Hosting::WithTasks => (worker.grain::<Runner>(), Vec::new()),
             Hosting::Apart(hosts, _) => {
                 let hosts = (0..hosts).map(|n| members.accounts_process(&format!("host{n}")));
                 (worker, hosts.collect::<Result<_>>()?)
