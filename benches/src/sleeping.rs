@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use millet::{prelude::*, tasks::*};
+use millet_core::limits::MAX_DEADLINE;
 use millet_testkit::process::free_ports;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -190,7 +191,9 @@ async fn start(node: &Node, witness: &Witness, count: u64, grains: u64) -> Resul
             tokio::time::sleep(POLL).await; // tidy: sleep: paces the load
         }
         let numbers = (key..count).step_by(grains as usize).collect();
-        node.get::<SleeperService>(key).start(numbers).await
+        // On a busy machine the starts wait for longer than the default deadline.
+        let sleeper = (*node.get::<SleeperService>(key)).clone().with_deadline(MAX_DEADLINE);
+        SleeperRef::from(sleeper).start(numbers).await
     };
     // About 512 tasks are started at a time.
     let callers = (512 * grains / count).max(1) as usize;
