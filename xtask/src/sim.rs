@@ -25,7 +25,7 @@ pub const USAGE: &str =
   --seeds    these seeds, the last one not
   --players  with gateways and players; give such runs seeds or a FILE of their own
   --bank     with transactions, sends and repeated requests as the load; the same holds for its seeds
-  --aim      aimed at one rule, as its control is; `queue` runs the bank's rush
+  --aim      aimed at one rule, as its control is; `queue` runs the bank's rush, and `tasks` stored tasks
   --resume   adds to the sums in FILE, which is made where it is missing; no seed is counted twice
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
   --as-tests uses the build of the tests: no optimized build to wait for, but slower seeds

@@ -8,7 +8,10 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::bank::{BankLimits, Record};
+use crate::{
+    bank::{BankLimits, Record},
+    errands::ErrandRecord,
+};
 pub use crate::{
     invariant::Invariant,
     play::{Contents, Play, PlayerLimits, Step, Turn},
@@ -430,6 +433,11 @@ pub enum Observed {
     Bank {
         /// What a caller did or saw.
         record: Record,
+    },
+    /// A record of the stored tasks.
+    Errand {
+        /// What a caller or a step did or saw.
+        record: ErrandRecord,
     },
     /// For the reader of a timeline.
     Note {

@@ -73,11 +73,19 @@ pub enum Invariant {
     RequestsOnce,
     /// B9: no output shows a change that is then lost.
     OutputsStored,
+    /// G15a: a task whose start is stored ends once, as its cancel and its code say. No other task runs.
+    TasksEnd,
+    /// G15b: a stored step never runs again (W7).
+    StepsStored,
+    /// G15c: a step has one effect key, and its transaction takes effect once (W8).
+    StepsOnce,
+    /// G15d: a task that has failed or was cancelled leaves no effect that has a compensation (W9).
+    Compensated,
 }
 
 impl Invariant {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 37] = [
         Self::SingleActivation,
         Self::AcceptedWrites,
         Self::GrainLeases,
@@ -111,7 +119,14 @@ impl Invariant {
         Self::Unlocked,
         Self::RequestsOnce,
         Self::OutputsStored,
+        Self::TasksEnd,
+        Self::StepsStored,
+        Self::StepsOnce,
+        Self::Compensated,
     ];
+
+    /// Those that only a run with stored tasks can judge.
+    pub const OF_TASKS: [Self; 4] = [Self::TasksEnd, Self::StepsStored, Self::StepsOnce, Self::Compensated];
 
     /// Those that only a run with the bank can judge.
     pub const OF_BANK: [Self; 9] = [
@@ -166,6 +181,10 @@ impl Invariant {
             Self::Unlocked => "B7  nothing stays locked",
             Self::RequestsOnce => "B8  requests take effect once",
             Self::OutputsStored => "B9  outputs show stored changes",
+            Self::TasksEnd => "G15a tasks end once",
+            Self::StepsStored => "G15b no stored step runs again",
+            Self::StepsOnce => "G15c steps take effect once",
+            Self::Compensated => "G15d compensations are whole",
         }
     }
 }

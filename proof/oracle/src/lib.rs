@@ -1,6 +1,6 @@
 //! The oracle of the proof: one history format for simulation and torture, and the checkers that read it.
 //!
-//! - `history`, `play`, `bank`, `reader`, `writer`: the format, as JSON lines.
+//! - `history`, `play`, `bank`, `errands`, `reader`, `writer`: the format, as JSON lines.
 //! - `run`: a history put together.
 //! - `checks`: one file per family of invariants; `wgl` and
 //!   `frontier` search the order of a register's operations.
@@ -8,11 +8,13 @@
 //!
 //! Invariants are those of the guarantees page, numbered I1 to I12, and its promises to players C1 to C4 and C7.
 //! W1 to W3 are the workload's own, and B1 to B9 the bank's (G9 to G11). I7 (confirmed pushes) is reported as C3.
+//! G15a to G15d are those of stored tasks.
 //!
 //! The crate knows nothing of Millet itself: its types are the history's own.
 
 pub mod bank;
 mod checks;
+pub mod errands;
 mod failover;
 mod findings;
 mod frontier;

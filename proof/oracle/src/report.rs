@@ -80,6 +80,7 @@ impl Verdict {
             let Some(tally) = self.invariants.get(&invariant) else { continue };
             let grade = match tally.grade() {
                 Grade::Idle if Invariant::OF_BANK.contains(&invariant) => continue,
+                Grade::Idle if Invariant::OF_TASKS.contains(&invariant) => continue,
                 Grade::Idle => "–",
                 Grade::Pass => "PASS",
                 Grade::Invalid => "INVALID",

@@ -5,6 +5,7 @@ use std::{collections::HashMap, io::BufRead};
 
 use crate::{
     bank::Record,
+    errands::ErrandRecord,
     history::{Call, Epoch, Fault, Header, Line, Observed, OpId, Phase, Play, Served, Value, Workload},
     reader::{HistoryError, Reader},
     time::Micros,
@@ -138,6 +139,8 @@ pub struct Run {
     pub plays: Vec<(Micros, Play)>,
     /// The records of the bank, in the order of the lines.
     pub bank: Vec<(Micros, Record)>,
+    /// The records of the stored tasks, in the order of the lines.
+    pub errands: Vec<ErrandRecord>,
     /// Notes for timelines.
     pub notes: Vec<(Micros, String)>,
     /// The time of the end line; without it the run did not finish.
@@ -226,6 +229,7 @@ impl Run {
             }
             Observed::Player { play } => self.plays.push((at, play)),
             Observed::Bank { record } => self.bank.push((at, record)),
+            Observed::Errand { record } => self.errands.push(record),
             Observed::Note { text } => self.notes.push((at, text)),
         }
     }

@@ -2,6 +2,7 @@
 //! fault passes.
 
 mod bank;
+mod errands;
 mod gifts;
 mod players;
 

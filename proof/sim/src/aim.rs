@@ -49,10 +49,12 @@ pub enum Aim {
     Queue,
     /// One fault of the network stands for seven TTLs, and service is demanded meanwhile. Shows the rules of G14.
     Lasting,
+    /// Stored tasks are most of the load, while their nodes crash. Shows the rules of G15.
+    Tasks,
 }
 
 impl Aim {
-    /// The aims that seeds take in turn. `Reshard`, `Queue` and `Lasting` must be asked for.
+    /// The aims that seeds take in turn. `Reshard`, `Queue`, `Lasting` and `Tasks` must be asked for.
     pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,
@@ -86,6 +88,7 @@ impl Aim {
             Self::Reshard => "reshard",
             Self::Queue => "queue",
             Self::Lasting => "lasting",
+            Self::Tasks => "tasks",
         }
     }
 
@@ -93,7 +96,7 @@ impl Aim {
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
-            .chain([Self::Reshard, Self::Queue, Self::Lasting])
+            .chain([Self::Reshard, Self::Queue, Self::Lasting, Self::Tasks])
             .find(|aim| aim.name() == name)
     }
 
@@ -210,6 +213,17 @@ impl Aim {
                 (params.faults, params.step_ms, params.split) = (Duration::from_secs(36), 7, false);
                 params.clients =
                     vec![(Workload::Counter, 2), (Workload::Register, 1), (Workload::Account, 1)];
+            }
+            Self::Tasks => {
+                params.kinds = vec![Kind::Crash; 3];
+                // Every second seed also keeps old owners alive, and moves grains in the middle of their steps.
+                if params.seed.is_multiple_of(2) {
+                    params.kinds.extend([Kind::Partition, Kind::Stall, Kind::PointStall, Kind::Reset]);
+                    params.kinds.extend([Kind::Leave, Kind::Drain, Kind::Move, Kind::AllCrash]);
+                }
+                (params.faults, params.step_ms, params.split) = (Duration::from_secs(20), 7, false);
+                params.pause_ms = 300;
+                params.clients = vec![(Workload::Counter, 1), (Workload::Register, 1)];
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

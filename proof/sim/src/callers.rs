@@ -10,7 +10,9 @@ use millet_core::store::StateStore;
 use millet_oracle::history::{Phase, Workload};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_raft_meta::client::{ClientOptions, StateClient};
-use millet_workload::{Bank, Players, Stop, StoreRegisters, client, converge, read_back, store_client};
+use millet_workload::{
+    Bank, Errands, Players, Stop, StoreRegisters, client, converge, read_back, store_client,
+};
 use tokio::sync::watch;
 
 use crate::{
@@ -93,6 +95,8 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
         });
     }
     let bank = params.bank.then(|| tokio::spawn(run_bank(shared.clone(), ways.clone(), stopped.clone())));
+    let errands =
+        params.has_tasks().then(|| tokio::spawn(run_errands(shared.clone(), ways.clone(), stopped.clone())));
     let (bound, mut stage) = (params.bound(), shared.stage.subscribe());
     let mut reached = async |wanted: Stage| drop(stage.wait_for(|s| *s >= wanted).await);
     reached(Stage::Converge).await;
@@ -108,8 +112,8 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
         }
         _ => read_back(ways, Some(stores), recorder.clone(), bound).await,
     };
-    if let Some(bank) = bank {
-        bank.await.expect("the bank does not panic");
+    for load in bank.into_iter().chain(errands) {
+        load.await.expect("a load does not panic");
     }
     done.lock().read = Some(left);
 }
@@ -135,6 +139,23 @@ async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
     drop(shared.stage.subscribe().wait_for(|stage| *stage >= Stage::ReadBack).await);
     if shared.params.without != Some(Part::ReadBack) {
         bank.read_back(&orders).await;
+    }
+}
+
+/// The callers of stored tasks, and the reading of their ends.
+async fn run_errands(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
+    let Shared { params, outside, .. } = &*shared;
+    let errands = Arc::new(Errands {
+        ways,
+        outside: outside.clone(),
+        seed: params.seed_of(6),
+        recovery: params.bound(),
+    });
+    let numbers = errands.clone().run(stop).await;
+    shared.done.lock().stopped += 1;
+    drop(shared.stage.subscribe().wait_for(|stage| *stage >= Stage::ReadBack).await);
+    if params.without != Some(Part::ReadBack) {
+        errands.read_back(&numbers).await;
     }
 }
 

@@ -7,7 +7,7 @@ use millet_directory::View;
 use millet_oracle::history::Observed;
 use millet_raft_meta::MemberSummary;
 use millet_testkit::Cut;
-use millet_workload::{Leases, Recorder, TrueTime};
+use millet_workload::{Leases, Outside, Recorder, TrueTime};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -49,6 +49,7 @@ pub struct Shared {
     pub replacement: watch::Sender<Option<Replacement>>,
     pub done: Mutex<Done>,
     pub demand: Arc<Mutex<Demand>>,
+    pub outside: Outside,
 }
 
 /// What was seen of a node at the last look.
@@ -171,6 +172,7 @@ impl Cluster {
             replacement: watch::Sender::default(),
             done: Mutex::default(),
             demand: Arc::default(),
+            outside: Outside::new(recorder.clone()),
         });
         let (mut nodes, dice) = (Vec::new(), params.dice(1));
         for (number, (name, member, worker)) in params.nodes().into_iter().enumerate() {

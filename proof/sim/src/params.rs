@@ -257,6 +257,11 @@ impl Params {
         self.aim == Some(Aim::Queue)
     }
 
+    /// Whether callers start stored tasks.
+    pub fn has_tasks(&self) -> bool {
+        self.aim == Some(Aim::Tasks)
+    }
+
     /// A seed for one purpose, apart from all others.
     pub fn seed_of(&self, purpose: u64) -> u64 {
         SeededEntropy::new(self.seed ^ purpose.wrapping_mul(0xD6E8_FEB8_6659_FD93)).next_u64()

@@ -13,7 +13,7 @@ use millet_core::{Clock as _, GrainId, GrainType, SessionId};
 use millet_directory::HandedTo;
 use millet_raft_meta::{Member, client::SteerClient};
 use millet_runtime::Migrated;
-use millet_workload::{Bank, Host, Players, install};
+use millet_workload::{Bank, Errands, Host, Players, install};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -71,6 +71,9 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
     }
     if shared.params.bank {
         builder = Bank::install(builder, shared.true_time());
+    }
+    if shared.params.has_tasks() {
+        builder = Errands::install(builder, shared.outside.clone());
     }
     if roles.1 && is_lasting {
         builder = builder.grain::<Leased>().grain::<Sharded>();

@@ -144,6 +144,7 @@ fn header(params: &Params) -> Header {
     let mut requires = vec![NoLostWrite, Convergence, Linearizable, AcceptedWrites, GrainLeases, LateAnswers];
     // Aimed runs may call no sharded grain.
     requires.extend(params.aim.is_none().then_some(ShardLeases));
+    requires.extend(Invariant::OF_TASKS.into_iter().filter(|_| params.has_tasks()));
     let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name().to_owned()).collect();
     let mut limits = Limits {
         requires,
@@ -170,7 +171,8 @@ fn drive(
     nemesis: &mut Nemesis,
     broken: &mut Vec<String>,
 ) -> Result<()> {
-    let clients = params.load().roles().len() + usize::from(params.players) + usize::from(params.bank);
+    let further_loads = [params.players, params.bank, params.has_tasks()].map(usize::from);
+    let clients = params.load().roles().len() + further_loads.iter().sum::<usize>();
     let mut stage = Stage::Faults;
     let mut since = Duration::ZERO;
     while stage != Stage::Over {

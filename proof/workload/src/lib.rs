@@ -7,6 +7,7 @@
 //! - `load`: the clients; `ask`: their calls; `settings`: who does how much.
 //! - `players`: clients of the gateways.
 //! - `bank`: grains and callers of transactions, sends and requests with an id.
+//! - `errands`: grains and callers of stored tasks.
 //! - `read_back`: after the faults, and after the load.
 //! - `store_register`: registers straight in a state store.
 //!
@@ -15,6 +16,7 @@
 mod ask;
 mod bank;
 mod dice;
+mod errands;
 pub mod grains;
 mod host;
 mod leases;
@@ -29,6 +31,7 @@ mod way;
 
 pub use bank::{Bank, TrueTime};
 pub use dice::Dice;
+pub use errands::{Errands, Outside};
 pub use grains::install;
 pub use host::{Host, recorded};
 pub use leases::Leases;

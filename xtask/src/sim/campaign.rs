@@ -110,7 +110,8 @@ impl Sums {
                 // A seed with players or the bank fails by itself if their checks have nothing.
                 let may_idle = *invariant == Invariant::Memory
                     || Invariant::OF_PLAYERS.contains(invariant)
-                    || Invariant::OF_BANK.contains(invariant);
+                    || Invariant::OF_BANK.contains(invariant)
+                    || Invariant::OF_TASKS.contains(invariant);
                 if !narrowed && !may_idle && tally.grade() == Grade::Idle {
                     tally.invalid.push("no seed had anything to check".into());
                 }

@@ -3,6 +3,7 @@
 mod bank;
 mod converge;
 mod epochs;
+mod errands;
 mod ids;
 mod late;
 mod leases;
@@ -33,6 +34,7 @@ pub(crate) fn all(findings: &mut Findings<'_>) {
     transfers::check(findings);
     players::check(findings);
     bank::check(findings);
+    errands::check(findings);
     converge::check(findings);
     surroundings::check(findings);
 }
