@@ -263,6 +263,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         credit: 1,
         now_ms: 3,
         farewell: 1,
+        abandoned: vec![1],
     };
     let mut all = vec![
         seed(0, &frame),

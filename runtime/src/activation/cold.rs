@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::AbortHandle;
 use millet_commit::Commits;
 use millet_core::{BootTime, ErrorKind, SessionId};
 use millet_directory::HandedTo;
@@ -18,7 +19,6 @@ use super::{
     any_grain::{Fire, Work},
     mailbox::Mailbox,
     panics::drop_caught,
-    work::{Draining, Spawned},
 };
 use crate::{
     EndReason,
@@ -135,6 +135,28 @@ pub(crate) struct Cold {
     /// Where its lease goes when it has ended.
     pub(crate) destination: Option<Destination>,
     pub(super) commits: Option<Arc<Commits>>,
+}
+
+/// One piece of spawned work.
+pub(crate) struct Spawned {
+    pub(crate) abort: AbortHandle,
+    /// When it began. `None` if no drain waits for it.
+    pub(super) awaited_since: Option<BootTime>,
+}
+
+/// What a drain has asked of an activation.
+#[derive(Default)]
+pub(crate) struct Draining {
+    /// An end is on its way, and waits for work until then.
+    pub(super) until: Option<BootTime>,
+    /// The ends that wait.
+    pub(super) put_aside: Vec<System>,
+    /// The deadline for which a timer is set.
+    pub(super) armed: Option<BootTime>,
+    /// Its shard is wanted elsewhere until then. It may yet stay.
+    pub(super) wanted_until: Option<BootTime>,
+    /// Its code has been told that the node leaves.
+    pub(super) knows_of_leave: bool,
 }
 
 pub(crate) struct Timer {

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{
     Activation,
-    cold::{Cold, OFF_TURN, System},
+    cold::{Cold, OFF_TURN, Spawned, System},
     flags::Flag,
     phase::Phase,
 };
@@ -22,28 +22,6 @@ use crate::{EndReason, deps::Deps, time::driver::What};
 
 /// So long after a leaving node's deadline for work, its shards have moved, unless the drain was taken back.
 const SHARDS_LEAVE: Duration = Duration::from_secs(10);
-
-/// One piece of spawned work.
-pub(crate) struct Spawned {
-    pub(crate) abort: AbortHandle,
-    /// When it began. `None` if no drain waits for it.
-    awaited_since: Option<BootTime>,
-}
-
-/// What a drain has asked of an activation.
-#[derive(Default)]
-pub(crate) struct Draining {
-    /// An end is on its way, and waits for work until then.
-    until: Option<BootTime>,
-    /// The ends that wait.
-    put_aside: Vec<System>,
-    /// The deadline for which a timer is set.
-    armed: Option<BootTime>,
-    /// Its shard is wanted elsewhere until then. It may yet stay.
-    wanted_until: Option<BootTime>,
-    /// Its code has been told that the node leaves.
-    knows_of_leave: bool,
-}
 
 /// Counts a piece of work for its node, until its continuation runs or is dropped.
 pub(crate) struct Counted {

@@ -9,7 +9,9 @@ use millet_core::{BootTime, GrainId, GrainType, Key, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use crate::{EndReason, Runtime, activation::cold::Destination, activation::host::Host};
+use crate::{
+    EndReason, Runtime, activation::cold::Destination, activation::host::Host, hosts::revokes::WINDOW,
+};
 
 /// What became of an activation that was to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,9 +96,9 @@ impl Runtime {
     #[doc(hidden)]
     pub async fn empty_shards(&self, ty: &GrainType, until: BootTime) -> usize {
         let Some(host) = self.hosts.by_name.get(ty) else { return 0 };
-        // The type's calls are paused meanwhile.
+        // The type's calls are paused meanwhile, so work gets little time.
         let now = self.deps.clock.boottime();
-        let work_until = now.after(until.since(now) / 2);
+        let work_until = now.after(WINDOW.min(until.since(now) / 2));
         self.ended(until, |guard| host.end_all(EndReason::ShardMoved, work_until, guard)).await
     }
 

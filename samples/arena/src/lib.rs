@@ -19,6 +19,7 @@ pub fn describe(node: NodeBuilder, number: u8) -> NodeBuilder {
     let kit =
         Kit::new().accounts().refresh_tokens(LOGIN_LIFETIME).wallets().board(BOARD, Board::sum()).desk();
     let node = kit.queue("duel", mode(2)).queue("bot", mode(1)).install(node);
+    let node = node.turn_limit(std::time::Duration::from_secs(60));
     node.resource(duel::NodeNumber(number)).grain::<duel::Duel>().grain::<market::Market>()
 }
 

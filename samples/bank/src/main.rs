@@ -7,7 +7,8 @@ use millet::Node;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let node = Node::builder().in_memory().grain::<Account>().grain::<Ledger>().start().await?;
+    let node = Node::builder().in_memory().turn_limit(std::time::Duration::from_secs(60));
+    let node = node.grain::<Account>().grain::<Ledger>().start().await?;
     let (ada, bob) = (node.get::<AccountService>(1), node.get::<AccountService>(2));
     let ledger = node.get::<LedgerService>(LEDGER);
 

@@ -30,6 +30,7 @@ fn main() -> Result<()> {
 async fn node(is_first: bool) -> Result<()> {
     std::thread::spawn(|| (io::stdin().lines().count(), process::kill_self()));
     let node = millet::Node::builder().config(millet::config::Config::from_env()?).init(is_first);
+    let node = node.turn_limit(std::time::Duration::from_secs(60));
     node.grain::<grains::Door>().grain::<grains::Channel>().run().await?;
     Ok(())
 }

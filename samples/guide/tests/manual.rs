@@ -199,3 +199,18 @@ async fn a_guild_sells_an_item_once_and_ranks_each_member_once() {
     }
     assert_eq!(guild.best().await, Ok(vec![(9, "ada".into()), (7, "bo".into())]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_oracle_is_cancelled_while_it_thinks_and_keeps_only_its_answers() {
+    use guide::oracle::{Oracle, OracleRef};
+    let cluster = Cluster::start(1, |node| node.grain::<Oracle>()).await.unwrap();
+    let oracle =
+        OracleRef::from((*cluster.get::<Oracle>("delphi")).clone().with_deadline(Duration::from_secs(60)));
+    let cancel = async {
+        pass(Duration::from_secs(1)).await;
+        oracle.cancel().await
+    };
+    assert_eq!(tokio::join!(oracle.ask("War?".into()), cancel), (Ok(None), Ok(())));
+    let answer = oracle.ask("Peace?".into()).await.unwrap();
+    assert_eq!(oracle.answers().await, Ok(vec![answer.expect("not cancelled")]));
+}

@@ -124,7 +124,7 @@ fn has_players_by_variable() -> Result<bool> {
 }
 
 fn grains(has_players: bool) -> NodeBuilder {
-    let mut builder = Node::builder();
+    let mut builder = Node::builder().turn_limit(std::time::Duration::from_secs(60));
     if has_players {
         builder = builder.grain::<game::Door>().grain::<game::Avatar>().grain::<game::Table>();
         builder = builder.grain::<Post>().confirmed_pushes();

@@ -252,6 +252,31 @@ async fn a_blocked_grain_is_found_and_says_what_blocks_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn w12_a_forced_deactivation_stops_a_turn_on_another_node() {
+    let cluster = Cluster::of(sleepers(&silent())).await;
+    let (client, resting) = (client(&cluster.nodes[0]).await, patient(&cluster.nodes[1], 4));
+    millet_testkit::until_ok("it is active", async || resting.naps().await, LIMIT).await;
+    let turn = tokio::spawn(async move { resting.rest().await });
+    let name = || named("test.Sleeper", 4);
+    let rests =
+        async || show(&client, name(), false).await.grain.is_some_and(|grain| grain.running == "rest");
+    until_async("the turn runs", async || turn.is_finished() || rests().await, LIMIT).await;
+    assert!(!turn.is_finished(), "{:?}", turn.await);
+    let options = Some(WriteOptions { operation_id: "force-1".into(), ..WriteOptions::default() });
+    let ask = DeactivateGrainRequest { name: name(), options, force: true };
+    millet_testkit::until_ok(
+        "it is forced",
+        async || client.clone().deactivate_grain(ask.clone()).await,
+        LIMIT,
+    )
+    .await;
+    assert_eq!(turn.await.expect("no panic").expect_err("stopped").ran(), millet::Ran::Unknown);
+    assert_eq!(patient(&cluster.nodes[2], 4).naps().await, Ok(0));
+    assert_eq!(cluster.nodes[1].runtime().stats().turns_stopped, 1);
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_grain_is_shown_with_owner_states_and_failures_and_leaves_quarantine() {
     let cluster = Cluster::of(sleepers(&silent())).await;
     let client = client(&cluster.nodes[2]).await;

@@ -96,7 +96,7 @@ async fn a_grains_owner_checks_the_revision_against_its_activation() {
         cluster: member.into_inner().cluster,
         session: owner.session,
         timeout_ms: 20_000,
-        act: Some(Act::Deactivate(Deactivate { name })),
+        act: Some(Act::Deactivate(Deactivate { name, force: false })),
     };
     let refused = client.act(conditional(Request::new(ask.clone()), 1)).await;
     assert_eq!(refused.expect_err("granted since").code(), Code::Aborted);

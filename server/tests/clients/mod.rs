@@ -2,6 +2,7 @@
 //! libraries believe to be gRPC is found here.
 
 mod events;
+mod later;
 mod post;
 
 use std::{

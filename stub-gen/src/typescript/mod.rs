@@ -145,6 +145,22 @@ mod tests {
     }
 
     #[test]
+    fn a_client_sees_the_answer_of_a_later_and_all_of_a_programs_own_type_of_that_name() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let code = |declared: &str, returned: &str| {
+            let grain = format!(
+                r#"#[millet::grain(name = "Hero")] impl Hero {{ #[client] async fn ask(&mut self) -> {returned} {{}} }}"#
+            );
+            std::fs::write(dir.path().join("a.rs"), format!("{declared} {grain}")).expect("written");
+            super::generate(&[dir.path().join("a.rs")], &[""; 0]).expect("generated").code
+        };
+        for answer in ["u32", "Result<u32, String>", "CallResult<u32>"] {
+            assert_eq!(code("use millet::Later;", &format!("Later<{answer}>")), code("", "u32"), "{answer}");
+        }
+        assert!(code("#[derive(Serialize)] struct Later<T> { at: T }", "Later<u32>").contains("at: "));
+    }
+
+    #[test]
     fn a_folder_without_a_crates_root_is_taken_for_one() {
         let dir = tempfile::tempdir().expect("a folder");
         std::fs::create_dir(dir.path().join("x")).expect("made");

@@ -238,7 +238,7 @@ settings! {
         max_mailbox_bytes: u64 = 0_u64;
         /// The node warns of a turn that takes this long, once in 10 s for each grain type; 0: never.
         slow_turn_ms: u64 = 1000_u64;
-        /// The node stops a turn that still waits after this time, unless its type sets a limit; 0: never.
+        /// The node stops a turn that still waits after this time, unless its type sets a limit; 0: as the program says.
         turn_limit_ms: u64 = 0_u64;
         /// Whether the node moves leased grains to nodes with fewer: `off`, `on`, or `dry-run` (only logs the moves).
         rebalance: String = "off";

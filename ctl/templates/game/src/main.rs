@@ -11,6 +11,8 @@ use millet::all::*;
 
 /// What every node hosts.
 fn game(node: NodeBuilder) -> NodeBuilder {
+    // A turn that still waits after a minute is stopped, so that its grain serves again.
+    let node = node.turn_limit(std::time::Duration::from_secs(60));
     node.build_name(env!("CARGO_PKG_VERSION")).grain::<Login>().grain::<Profile>().grain::<Race>()
 }
 

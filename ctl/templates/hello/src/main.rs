@@ -1,6 +1,6 @@
 //! Two grains: a greeter that counts its callers, and a guestbook that all greeters write to.
 
-use std::{collections::BTreeSet, process::ExitCode};
+use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
 use millet::all::*;
 
@@ -43,6 +43,8 @@ impl Guestbook {
 
 /// What every node hosts.
 fn grains(node: NodeBuilder) -> NodeBuilder {
+    // A turn that still waits after a minute is stopped, so that its grain serves again.
+    let node = node.turn_limit(Duration::from_secs(60));
     node.build_name(env!("CARGO_PKG_VERSION")).grain::<Greeter>().grain::<Guestbook>()
 }
 

@@ -92,17 +92,22 @@ async fn w12_an_operator_stops_a_turn_without_a_limit_and_waiting_calls_go_on() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn w13_the_type_or_else_the_node_sets_the_limit_and_by_default_there_is_none() {
-    for (node_ms, of_type, is_stopped) in [
-        (0, None, false),
-        (2000, None, true),
-        (2000, Some(Duration::MAX), false),
-        (60_000, Some(SECOND), true),
+async fn w13_the_type_the_node_or_the_program_sets_the_limit_and_by_default_there_is_none() {
+    for (of_program, node_ms, of_type, is_stopped) in [
+        (0, 0, None, false),
+        (2, 0, None, true),
+        (0, 2000, None, true),
+        (2, 60_000, None, false),
+        (2, 2000, Some(Duration::MAX), false),
+        (60, 60_000, Some(SECOND), true),
     ] {
         let mut config = millet::config::Config::default();
         config.node.turn_limit_ms = node_ms;
         OPTIONS.set(of_type.into_iter().fold(GrainOptions::default(), GrainOptions::turn_limit));
-        let cluster = Cluster::start(1, move |node| build(node.config(config.clone()))).await.unwrap();
+        let cluster =
+            Cluster::start(1, move |node| build(node.config(config.clone()).turn_limit(of_program * SECOND)))
+                .await
+                .unwrap();
         let answer = within(&cluster.get::<Agent>(1), 60).ask_in_turn(50).await;
         assert_eq!(answer.is_err(), is_stopped, "{node_ms} {of_type:?}");
     }

@@ -25,7 +25,7 @@ const USAGE: &str = "Checks this build against a running cluster and its stored 
 
 Exit: 0 safe, 1 something breaks, 2 not checked.";
 
-pub(crate) async fn run(build: Result<Build, String>, args: Vec<String>) -> ExitCode {
+pub(crate) async fn run(build: Result<Build, String>, has_turn_limit: bool, args: Vec<String>) -> ExitCode {
     let outcome = async {
         if args.iter().any(|arg| arg == "--help" || arg == "-h") {
             return Ok((USAGE.to_owned(), true));
@@ -33,7 +33,8 @@ pub(crate) async fn run(build: Result<Build, String>, args: Vec<String>) -> Exit
         let options = options(&args, &|name| std::env::var(name).ok())?;
         let build = build?;
         let mut report = check(&build, &options).await.map_err(|error| error.to_string())?;
-        note_unlimited(&mut report, build.program.types.iter().map(|(name, ty)| (*name, &ty.options)));
+        let types = build.program.types.iter().filter(|_| !has_turn_limit);
+        note_unlimited(&mut report, types.map(|(name, ty)| (*name, &ty.options)));
         let mut json = json!(report);
         json["safe"] = report.is_safe().into();
         let text = if args.iter().any(|arg| arg == "--json") { json.to_string() } else { report.to_string() };
@@ -56,7 +57,7 @@ fn note_unlimited<'a>(report: &mut Report, types: impl Iterator<Item = (&'a str,
             "{} set none, so a turn that hangs keeps its grain until an operator stops it",
             names.join(", ")
         );
-        let fix = "set `GrainOptions::turn_limit`, unless the nodes have `node.turn_limit_ms`";
+        let fix = "call `turn_limit` on the builder or in the type's options, unless the nodes have `node.turn_limit_ms`";
         report.add((Severity::Note, Stage::Forward), "turn limits", &effect, fix);
     }
 }

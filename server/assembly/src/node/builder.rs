@@ -171,6 +171,14 @@ impl NodeBuilder {
         self.step(|runtime| runtime.hook(hook))
     }
 
+    /// The [turn limit](millet_runtime::GrainOptions::turn_limit()) of the program's types that set none. The setting
+    /// `node.turn_limit_ms` replaces it.
+    #[must_use]
+    pub fn turn_limit(mut self, limit: std::time::Duration) -> Self {
+        self.plan.hosting.turn_limit = limit;
+        self
+    }
+
     /// Runs `middleware` around clients' calls at this gateway, inside the middleware that was given before.
     #[must_use]
     pub fn client_middleware(self, middleware: impl Middleware) -> Self {

@@ -40,6 +40,8 @@ type Registration = (TypeId, fn(RuntimeBuilder) -> RuntimeBuilder);
 #[derive(Default)]
 pub(super) struct Hosting {
     pub(super) build_name: String,
+    /// Of the types that set none. Zero is no limit.
+    pub(super) turn_limit: Duration,
     /// Resources and stores.
     pub(super) steps: Vec<Step>,
     pub(super) grains: Vec<Registration>,
@@ -229,7 +231,10 @@ impl Hosting {
         };
         let builder = builder.build_name(&self.build_name).resource(self.file_statuses);
         let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
-        let builder = builder.turn_limit(Duration::from_millis(node.turn_limit_ms));
+        let builder = builder.turn_limit(match node.turn_limit_ms {
+            0 => self.turn_limit,
+            ms => Duration::from_millis(ms),
+        });
         let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
             labels: node.all_labels(),
             only_calls,

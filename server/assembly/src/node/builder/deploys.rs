@@ -71,7 +71,8 @@ impl NodeBuilder {
     /// Cancel safety: only reads.
     #[cfg(feature = "cluster")]
     pub fn check_command(self, args: Vec<String>) -> BoxFuture<'static, std::process::ExitCode> {
-        Box::pin(command::run(self.into_build().map_err(|error| error.to_string()), args))
+        let has_turn_limit = !self.plan.hosting.turn_limit.is_zero();
+        Box::pin(command::run(self.into_build().map_err(|error| error.to_string()), has_turn_limit, args))
     }
 
     fn into_build(mut self) -> Result<Build, StartError> {
