@@ -14,10 +14,17 @@ const SHARDS: u32 = 64;
 const ANSWER_BYTES: u64 = 256 << 10;
 /// An activation without data lasts so long. At the gateway's default rate, one connection keeps 400 of them.
 const EMPTY_LIFETIME: Duration = Duration::from_secs(2);
+/// No turn of the kit waits so long, unless a provider or the game's own code hangs.
+const TURN_LIMIT: Duration = Duration::from_secs(10 * 60);
+
+/// The options of every type of the kit pass through this.
+pub(crate) fn limited(options: GrainOptions) -> GrainOptions {
+    options.turn_limit(TURN_LIMIT)
+}
 
 /// A sharded grain needs no lease of its own, so reading a key that has no data stores nothing.
 pub(crate) fn sharded() -> GrainOptions {
-    GrainOptions::sharded(SHARDS).player_answer_bytes(ANSWER_BYTES)
+    limited(GrainOptions::sharded(SHARDS)).player_answer_bytes(ANSWER_BYTES)
 }
 
 /// For the `activate` of a grain whose key a client can choose: ends the activation soon, unless it has data by then.

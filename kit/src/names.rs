@@ -185,6 +185,7 @@ impl Named {
 }
 
 #[derive(Grain)]
+#[grain(options = crate::keys::limited(GrainOptions::default()))]
 pub struct Names {
     // The index of users has their login names.
     #[state("names", secret)]

@@ -15,7 +15,7 @@ const WORKERS: u16 = 2;
 
 /// The grain `kit.OwnData`. Its key is ignored.
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(WORKERS))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(WORKERS)))]
 pub struct OwnData;
 
 #[millet::grain(name = "kit.OwnData", key = int)]

@@ -30,7 +30,7 @@ const WORKERS: u16 = 16;
 
 /// The grain `kit.Login`. Its key is ignored.
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(WORKERS))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(WORKERS)))]
 pub struct Login;
 
 /// The answer of `by_device` and `by_provider`.

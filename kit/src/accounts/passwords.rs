@@ -64,7 +64,7 @@ impl PasswordHash {
 }
 
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(WORKERS).mailbox(WAITING))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(WORKERS)).mailbox(WAITING))]
 pub struct Hasher;
 
 // Both take `&mut self`, so that a worker computes one hash at a time.

@@ -44,7 +44,7 @@ pub struct PlayerReport {
 
 /// The grain `kit.Reports/0`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::sharded(1))]
+#[grain(options = crate::keys::limited(GrainOptions::sharded(1)))]
 pub struct Reports {
     #[state("open", secret, never_restored)]
     open: PagedTable<u64, PlayerReport>,

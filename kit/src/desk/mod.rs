@@ -33,7 +33,7 @@ const REUSED_ID: &str = "another order or person has used this id; look at the c
 
 /// The pool `kit.Desk`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(4))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(4)))]
 pub struct Desk;
 
 #[millet::grain(name = "kit.Desk", key = int)]

@@ -37,7 +37,7 @@ const MESSAGE_BYTES: usize = 256;
 
 /// The grain `kit.Gm/0`.
 #[derive(Grain)]
-#[grain(activate = Self::check_key)]
+#[grain(options = crate::keys::limited(GrainOptions::default()), activate = Self::check_key)]
 pub struct Gm {
     #[state("log", never_restored)]
     log: PagedTable<u64, Record>,

@@ -15,6 +15,7 @@ const MAX_LETTERS: usize = 50;
 
 /// The grain `kit.Bulletin/0`.
 #[derive(Grain)]
+#[grain(options = crate::keys::limited(GrainOptions::default()))]
 pub struct Bulletin {
     #[state("last_id")]
     last_id: Persistent<u64>,

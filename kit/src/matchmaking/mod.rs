@@ -87,7 +87,7 @@ pub enum Status {
 
 /// The grain `kit.Queue/NAME`. Only seekers send to it.
 #[derive(Grain)]
-#[grain(options = GrainOptions::default().message_tries(MESSAGE_TRIES))]
+#[grain(options = crate::keys::limited(GrainOptions::default()).message_tries(MESSAGE_TRIES))]
 pub struct Queue {
     #[state("tickets")]
     tickets: Table<String, Ticket>,

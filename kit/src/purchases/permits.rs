@@ -18,7 +18,7 @@ const MAX_SECONDS: u64 = 30 * 24 * 60 * 60;
 
 /// The grain `kit.SandboxPermits/0`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::sharded(1))]
+#[grain(options = crate::keys::limited(GrainOptions::sharded(1)))]
 pub struct SandboxPermits {
     /// By user.
     #[state("permits", never_restored)]

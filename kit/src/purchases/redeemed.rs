@@ -35,7 +35,7 @@ pub(super) struct IsImported(AtomicBool);
 
 /// The grain `kit.ReceiptImport/0`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::sharded(1))]
+#[grain(options = crate::keys::limited(GrainOptions::sharded(1)))]
 pub struct ReceiptImport {
     #[state("progress")]
     progress: Persistent<Progress>,

@@ -56,7 +56,7 @@ pub struct RefusedPage {
 
 /// The grain `kit.RefusedPurchases/0`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::sharded(1))]
+#[grain(options = crate::keys::limited(GrainOptions::sharded(1)))]
 pub struct RefusedPurchases {
     /// An order can hold Google's token.
     #[state("rows", secret, never_restored)]

@@ -24,7 +24,7 @@ pub(super) struct HasAccounts(pub bool);
 
 /// The grain `kit.Cashier/0`. It is a pool, so it joins no transaction and receives no send. Every method is safe to retry.
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(WORKERS))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(WORKERS)))]
 pub struct Cashier;
 
 #[millet::grain(name = "kit.Cashier", key = int)]

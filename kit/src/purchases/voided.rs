@@ -28,7 +28,7 @@ pub(super) struct IsPolling(AtomicBool);
 
 /// The grain `kit.VoidedPurchases/0`.
 #[derive(Grain)]
-#[grain(options = GrainOptions::sharded(1))]
+#[grain(options = crate::keys::limited(GrainOptions::sharded(1)))]
 pub struct VoidedPurchases {
     #[state("cursor")]
     cursor: Persistent<Cursor>,

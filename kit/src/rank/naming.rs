@@ -26,7 +26,7 @@ const MAX_SKIP: u64 = 10_000;
 
 /// The grain `kit.Leaderboard`. Its key is ignored, and each method takes a board's key.
 #[derive(Grain)]
-#[grain(options = GrainOptions::pool(WORKERS))]
+#[grain(options = crate::keys::limited(GrainOptions::pool(WORKERS)))]
 pub struct Leaderboard;
 
 #[millet::grain(name = "kit.Leaderboard", key = int)]
