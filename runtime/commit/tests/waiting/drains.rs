@@ -9,7 +9,7 @@ fn both() -> [GrainOptions; 2] {
 }
 
 async fn answers(cluster: &Cluster, keys: std::ops::Range<u64>) -> u32 {
-    join_all(keys.map(|key| async move { cluster.get::<Agent>(key).counts().await.unwrap().1 }))
+    join_all(keys.map(|key| async move { cluster.get::<Agent>(key).counts().await.expect("answered").1 }))
         .await
         .iter()
         .sum()
@@ -22,21 +22,21 @@ async fn read_for(seconds: u32, agents: impl Iterator<Item = AgentRef>) -> Durat
         let mut longest = Duration::ZERO;
         while Instant::now() < end {
             let began = Instant::now();
-            agent.counts().await.unwrap();
+            agent.counts().await.expect("answered");
             longest = longest.max(began.elapsed());
             pass(SECOND / 10).await;
         }
         longest
     };
-    join_all(agents.map(read)).await.into_iter().max().unwrap()
+    join_all(agents.map(read)).await.into_iter().max().expect("there is one")
 }
 
 async fn deploy_beside_work(mut cluster: Cluster) {
     for key in 0..20 {
-        cluster.node(key as usize % 2).get::<Agent>(key).spawn(5).await.unwrap();
+        cluster.node(key as usize % 2).get::<Agent>(key).spawn(5).await.expect("answered");
     }
     for old in 0..2 {
-        cluster.add().await.unwrap();
+        cluster.add().await.expect("it starts");
         let departure = cluster.leave(old).await;
         assert_eq!((departure.activations, departure.shards, departure.closed), (0, 0, true));
     }

@@ -9,14 +9,14 @@ use super::*;
 async fn serves_beside_a_wait(cluster: Cluster) {
     for node in 0..2 {
         let agent = within(&cluster.node(node).get::<Agent>(1), 60);
-        let before = agent.counts().await.unwrap();
+        let before = agent.counts().await.expect("answered");
         let (answer, (read, _)) = tokio::join!(agent.ask(30), soon(agent.counts()));
         assert_eq!((answer, read), (Ok(30), Ok((before.0 + 1, before.1))));
         let (answer, (cancelled, _)) = tokio::join!(agent.ask(30), soon(agent.cancel()));
         assert_eq!((answer, cancelled), (Err(CallError::App("cancelled".into())), Ok(true)));
         assert_eq!(agent.ask(0).await, Err(CallError::App("no time".into())));
     }
-    let holder = cluster.node_of::<Agent>(1).await.unwrap();
+    let holder = cluster.node_of::<Agent>(1).await.expect("there is one");
     cluster.node(holder).runtime().deactivate(&grain_id::<Agent>(1), SECOND).await;
     assert_eq!(cluster.get::<Agent>(1).counts().await, Ok((4, 2)));
 }

@@ -16,9 +16,9 @@ async fn stops_each_kind_of_turn(cluster: Cluster) {
     assert_eq!(kind(agent(1).hang().await), "Unknown");
     assert_eq!(kind(agent(2).read_slowly(3600).await), "Unknown");
     assert_eq!(kind(agent(3).hang_once().await), "Panicked");
-    agent(4).hang_in_transaction().await.unwrap_err();
-    agent(5).hang_in_timer().await.unwrap();
-    agent(6).hang_in_continuation().await.unwrap();
+    agent(4).hang_in_transaction().await.expect_err("stopped");
+    agent(5).hang_in_timer().await.expect("answered");
+    agent(6).hang_in_continuation().await.expect("answered");
     pass(5 * SECOND).await;
     assert_eq!((cluster.node(0).runtime().stats().turns_stopped, count("deactivated")), (7, 0));
     for key in (1..=6).chain([HANGS_ONCE]) {

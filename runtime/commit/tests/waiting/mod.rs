@@ -54,7 +54,7 @@ fn build(node: NodeBuilder) -> NodeBuilder {
 async fn start(nodes: usize, options: GrainOptions) -> Cluster {
     OPTIONS.set(options);
     LOG.take();
-    Cluster::start(nodes, build).await.unwrap()
+    Cluster::start(nodes, build).await.expect("it starts")
 }
 
 fn within(agent: &AgentRef, seconds: u32) -> AgentRef {
@@ -159,9 +159,9 @@ impl Agent {
     /// Counts at another grain in both turns and in the wait.
     async fn count_thrice(&mut self, ctx: &Ctx<Self>, other: u64) -> Later<u32> {
         let counter = ctx.get::<Agent>(other);
-        counter.count_once().await.unwrap();
-        ctx.later_async(async move { counter.count_once().await.unwrap() }, move |_, ctx, _| {
-            Box::pin(async move { ctx.get::<Agent>(other).count_once().await.unwrap() })
+        counter.count_once().await.expect("answered");
+        ctx.later_async(async move { counter.count_once().await.expect("answered") }, move |_, ctx, _| {
+            Box::pin(async move { ctx.get::<Agent>(other).count_once().await.expect("answered") })
         })
     }
 
