@@ -58,7 +58,11 @@ impl<G: Grain> Ctx<G> {
     /// As [`spawn`](Self::spawn), for a timer or a watch: no drain waits for it, and its loss is not counted.
     #[doc(hidden)]
     pub fn spawn_unawaited(&self, work: impl Future<Output = ()> + Send + 'static) -> bool {
-        self.any.spawn(Box::pin(async { erased(work.await) }), Box::new(|_, _, _| nothing()), Kind::Unawaited)
+        let work = async {
+            work.await;
+            erased(())
+        };
+        self.any.spawn(Box::pin(work), Box::new(|_, _, _| nothing()), Kind::Unawaited)
     }
 
     /// Whether a drain waits for this grain's spawned work, so that it should start no more. Once this is true, it stays
