@@ -26,6 +26,7 @@ mod sim;
 mod skew;
 mod systems;
 mod tables;
+mod tasks;
 mod tidy;
 mod torture;
 mod weight;
@@ -33,7 +34,7 @@ mod workspace;
 
 use std::{path::PathBuf, process::ExitCode};
 
-const USAGE: [&str; 17] = [
+const USAGE: [&str; 18] = [
     check::USAGE,
     bless::USAGE,
     "       cargo xtask tidy [--save]
@@ -47,6 +48,7 @@ const USAGE: [&str; 17] = [
        cargo xtask torture --controls [--quick | --bank | --players | --all]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
        cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]",
+    tasks::USAGE,
     weight::USAGE,
     tables::USAGE,
     chart::USAGE,
@@ -87,6 +89,7 @@ fn main() -> ExitCode {
         ["torture", options @ ..] => torture::run(&root(), options),
         ["bank", options @ ..] => torture::bank(&root(), options),
         ["bad-deploy", options @ ..] => torture::bad_deploy(&root(), options),
+        ["tasks", options @ ..] => tasks::run(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),
         ["chart", options @ ..] => chart::run(&root(), options),

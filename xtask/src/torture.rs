@@ -87,7 +87,8 @@ pub fn bad_deploy(root: &Path, options: &[&str]) -> Result<bool> {
     drive(root, "bad-deploy", options)
 }
 
-fn drive(root: &Path, driver: &str, options: &[&str]) -> Result<bool> {
+/// Runs one of the torture's drivers; true if it has passed.
+pub fn drive(root: &Path, driver: &str, options: &[&str]) -> Result<bool> {
     let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &crate::AS_TESTS)?;
     // Not `succeeds`, whose error shows the arguments: they may hold a password.
     Ok(Command::new(torture).arg(driver).args(options).current_dir(root).status()?.success())

@@ -1,7 +1,8 @@
 //! Real processes under every fault a machine can make: `run` drives a cluster of three metadata members
 //! and three workers, its clients and its faults, and judges what came of it; `node` is one such process.
 //!
-//! Start it with `cargo xtask torture --seconds 60`. `bank` and `bad-deploy` are the drivers of the tasks with these names.
+//! Start it with `cargo xtask torture --seconds 60`. `bank`, `bad-deploy` and `tasks` are the drivers of the
+//! commands with these names.
 
 mod bad_deploy;
 mod bank;
@@ -16,6 +17,7 @@ mod probe;
 mod report;
 mod run;
 mod spec;
+mod tasks;
 mod traffic;
 mod watch;
 
@@ -40,6 +42,8 @@ enum Command {
     Bank(bank::Options),
     /// Rolls out a build that doubles a reward, rolls it back, and repairs the wallets by the runbook.
     BadDeploy(bad_deploy::Options),
+    /// Runs stored tasks that move money, through a rolling deploy and kills.
+    Tasks(tasks::Options),
     /// Runs a whole game on the kit, with PostgreSQL and TLS, under faults.
     Live(live::Options),
     /// Runs one node of such a cluster; the driver starts these.
@@ -56,8 +60,9 @@ fn main() -> anyhow::Result<()> {
         Command::Run(run::Options { json: true, .. })
         | Command::Bank(bank::Options { json: true, .. })
         | Command::Live(live::Options { json: true, .. })
+        | Command::Tasks(tasks::Options { json: true, .. })
         | Command::BadDeploy(bad_deploy::Options { json: true, .. }) => "error",
-        Command::Run(_) | Command::Bank(_) | Command::Live(_) | Command::BadDeploy(_) => {
+        Command::Run(_) | Command::Bank(_) | Command::Live(_) | Command::BadDeploy(_) | Command::Tasks(_) => {
             "warn,millet_torture=info"
         }
         Command::Node { .. } => "info,openraft=error",
@@ -78,6 +83,7 @@ fn main() -> anyhow::Result<()> {
         Command::Bank(options) => drive(bank::run(options)),
         Command::Live(options) => drive(live::run(options)),
         Command::BadDeploy(options) => drive(bad_deploy::run(options)),
+        Command::Tasks(options) => drive(tasks::run(options)),
     }
 }
 

@@ -25,6 +25,8 @@ pub enum Hosts {
     All,
     /// The game of `bad-deploy`, in one of its two builds.
     Game { is_bad: bool },
+    /// The grains of `tasks`, in the build from before or after its deploy.
+    Tasks { is_new: bool },
     /// All of the kit, and the probes. Every port has TLS. `steam` is the address of a stand-in.
     Live { steam: SocketAddr },
 }
@@ -32,7 +34,7 @@ pub enum Hosts {
 impl Hosts {
     /// Whether the bank's grains are among them.
     pub fn has_bank(self) -> bool {
-        !matches!(self, Self::Workload | Self::Game { .. } | Self::Live { .. })
+        !matches!(self, Self::Workload | Self::Game { .. } | Self::Tasks { .. } | Self::Live { .. })
     }
 }
 

@@ -367,6 +367,11 @@ fn parse(words: &[&str]) -> Result<Options> {
     Ok(options)
 }
 
+/// Builds the program as `--profile release` does, and returns its file.
+pub fn build_release(root: &Path) -> Result<PathBuf> {
+    build(root, &Options { profile: Some("release".into()), ..Options::default() })
+}
+
 /// Builds the program; where it is.
 fn build(root: &Path, options: &Options) -> Result<PathBuf> {
     if let Some(binary) = &options.binary {

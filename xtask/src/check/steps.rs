@@ -241,6 +241,16 @@ const LONG: &[Step] = &[
     ),
     long_of(TORTURE, "torture-live", "cargo xtask torture --live --seconds 600 --receipts 1000"),
     long_of(TORTURE, "whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
+    long_of(TORTURE, "whole-tasks", "cargo xtask tasks --count 1000 --kills 20 --json"),
+    long_of(TORTURE, "postgres-tasks", "cargo xtask tasks --count 1000 --kills 20 --json --postgres"),
+    long_of(
+        TORTURE,
+        "tasks-controls",
+        "MILLET_RULE_OFF=G15 cargo xtask tasks --count 60 --kills 3 --json --must-break ended &&
+        MILLET_RULE_OFF=W7 cargo xtask tasks --count 30 --kills 0 --json --must-break stored_steps_rerun,repeated_in_deploy &&
+        MILLET_RULE_OFF=W8 cargo xtask tasks --count 110 --kills 8 --json --must-break wrong_balances",
+    ),
+    long_of(&["millet-benches"], "sleeping-tasks", "cargo xtask tasks --sleeping 2000 --after 200"),
     long_of(BAD_DEPLOY, "whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
     long_of(BAD_DEPLOY, "postgres-bad-deploy", "cargo xtask bad-deploy --players 10000 --json --postgres"),
     long_of(

@@ -20,6 +20,7 @@ use crate::{
     net::Routed,
     probe::Probe,
     spec::{DATABASE_VARIABLE, Hosts, LOOK_MS, Line, NodeSpec, Stats},
+    tasks,
 };
 
 /// Threads that serve the network, as in production.
@@ -60,6 +61,7 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
             ),
             Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
             Hosts::Game { is_bad } => bad_deploy::install(builder, is_bad, &spec.dir),
+            Hosts::Tasks { is_new } => tasks::install(builder, is_new, &spec)?,
             Hosts::Live { steam } => live::install(builder.grain::<Probe>(), steam, &spec.dir)?,
         };
     }
@@ -110,7 +112,7 @@ fn config(spec: &NodeSpec) -> Config {
     }
     config.node.members = spec.members.clone();
     config.node.state_store = std::env::var(DATABASE_VARIABLE).unwrap_or_default().into();
-    if !spec.member && !matches!(spec.hosts, Hosts::Bank | Hosts::Game { .. }) {
+    if !spec.member && !matches!(spec.hosts, Hosts::Bank | Hosts::Game { .. } | Hosts::Tasks { .. }) {
         Players::configure(&mut config, spec.gateway.clone());
     }
     config
