@@ -35,7 +35,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/sends.md", "samples/bank/src"),
     ("docs/transactions.md", "samples/bank/src"),
     ("docs/tasks.md", "samples/guide/"),
-    ("docs/processes.md", "samples/guide/"),
+    ("docs/processes.md", "samples/assistant/src"),
     ("docs/reminders.md", "samples/guide/src"),
     ("docs/placement.md", "samples/guide/src"),
     ("docs/shard-hooks.md", "server/tests/places"),
