@@ -1,9 +1,13 @@
 //! What the runs have really exercised. A campaign that has missed something fails, since it proves nothing about it.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use crate::{
     history::{End, History, Value},
+    plan::{Deed, Ending, Note},
     program::{Flow, Kind, Method, Program, Step},
 };
 
@@ -22,6 +26,11 @@ const REQUIRED: &[(&str, &[&str])] = &[
     ("seen", &["retry with other calls", "parallel calls", "parallel calls in a transaction"]),
     ("seen", &["failed call of a job", "restore that changes a field"]),
     ("model", &["transaction in several histories"]),
+    ("turn by", &["LaterMs"]),
+    ("order", &["Start", "Replace", "Cancel", "Signal", "PutOff", "Refused", "TooLate"]),
+    ("order by", &["Call", "Send", "SendAfterMs", "transaction", "transaction that fails"]),
+    ("task", &["Done", "Failed", "Cancelled", "Replaced", "timed method", "signal taken"]),
+    ("task", &["step", "compensation", "further attempt"]),
     ("sweep", &["crash points that struck"]),
     ("model", &["turn proved stored", "turn proved lost", "program without excuse for errors"]),
 ];
@@ -80,6 +89,8 @@ impl Counts {
                     self.add("seen: stored answer", (history.turns[*turn].cause != id).into())
                 }
                 (_, Some(Value::JobCall(false))) => self.add("seen: failed call of a job", 1),
+                (Step::Task(_, op), Some(Value::Accepted(_))) => self.add(&variant("order", op), 1),
+                (Step::Task(..), Some(refusal)) => self.add(&variant("order", refusal), 1),
                 (Step::Invoke(..) | Step::Fail(_) | Step::Panic(_), Some(_)) => {}
                 (step, Some(_)) => self.add(&variant("step", step), 1),
                 (step, None) => self.add("seen: failed send", step.is_send().into()),
@@ -90,6 +101,30 @@ impl Counts {
         self.add("seen: restore that changes a field", has_changed.into());
         self.add("seen: parked message", history.parked.len());
         self.add("seen: topic message", history.received.len());
+        self.add_tasks(history);
+    }
+
+    fn add_tasks(&mut self, history: &History) {
+        for (_, id, _) in history.grain_acts().filter(|(.., act)| act.accepted().is_some()) {
+            let (turn, in_transaction) = (&history.turns[id], history.in_transaction(id));
+            self.add(&variant("order by", turn.via), 1);
+            self.add("order by: transaction", in_transaction.into());
+            self.add("order by: transaction that fails", (in_transaction && turn.end != End::Ok).into());
+        }
+        for (_, note) in &history.notes {
+            match note {
+                Note::Posted(stride) if stride.is_undo => self.add("task: compensation", 1),
+                Note::Posted(_) => self.add("task: step", 1),
+                Note::Rang(_) => self.add("task: timed method", 1),
+                Note::Ended(_, ending) => self.add(&variant("task", ending), 1),
+            }
+            if let Note::Ended(_, Ending::Done(signals)) = note {
+                self.add("task: signal taken", signals.iter().flatten().count());
+            }
+        }
+        let attempts = history.task_events.iter().filter(|event| matches!(event.deed, Deed::Attempt(_)));
+        let strides = BTreeSet::from_iter(attempts.clone().map(|event| event.stride));
+        self.add("task: further attempt", attempts.count() - strides.len());
     }
 
     /// What is required and has never happened.

@@ -8,9 +8,12 @@ use std::sync::Arc;
 use millet::testing::CrashAt;
 use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus, seq::IndexedRandom as _};
 
-use crate::program::{
-    ALWAYS, Build, Case, Deploy, Fault, Field, Flow, GRAINS, Incident, Kind, Method, Program, Request,
-    Reshard, Script, Step, Via, WriteFault,
+use crate::{
+    plan::{Plan, Reversal, Stage, TaskOp},
+    program::{
+        ALWAYS, Build, Case, Deploy, Fault, Field, Flow, GRAINS, Incident, Kind, Method, Program, Request,
+        Reshard, Script, Step, Via, WriteFault,
+    },
 };
 
 /// The programs of one seed. They share the cost of starting a cluster, and of its failovers.
@@ -47,6 +50,7 @@ const STEPS: &[(u32, Maker)] = &[
     (8, Generator::block),
     (20, Generator::unsteady_calls),
     (6, Generator::parallel_calls),
+    (7, |g, at| Some(g.task_step(at.grain))),
 ];
 
 struct Generator {
@@ -56,6 +60,8 @@ struct Generator {
     steps: Vec<(u32, Maker)>,
     fields: Vec<Field>,
     receivers: Vec<usize>,
+    /// The tasks that the program starts so far, by grain and name.
+    tasks: Vec<(usize, &'static str, Plan)>,
     script_count: usize,
     scripts_left: usize,
 }
@@ -78,6 +84,7 @@ pub fn case(seed: u64) -> Case {
         steps: Vec::new(),
         fields: Vec::new(),
         receivers: Vec::new(),
+        tasks: Vec::new(),
         script_count: 0,
         scripts_left: 0,
     };
@@ -125,7 +132,7 @@ impl Generator {
         self.steps =
             STEPS[1..].iter().filter(|_| self.random.random_bool(0.6)).chain(&STEPS[..1]).copied().collect();
         self.fields = (0..3).map(|_| self.pick(&Field::ALL)).collect();
-        (self.script_count, self.receivers) = (0, Vec::new());
+        (self.script_count, self.receivers, self.tasks) = (0, Vec::new(), Vec::new());
         let mut requests: Vec<_> = (0..self.pick(&[1, 1, 2, 2, 3])).map(|_| self.request(deploy)).collect();
         let fault = self.fault(has_crashes);
         if let Some(Fault::FullInbox { .. }) = fault {
@@ -139,6 +146,7 @@ impl Generator {
         self.scripts_left = SCRIPTS;
         let (grain, method) = (self.pick(&[0, 0, 1]), self.first_method());
         let via = if self.random.random_bool(0.12) { Via::Job } else { Via::Call };
+        let method = self.sometimes_later(via, method);
         Request {
             via,
             at_ms: self.pick(&[0, 0, 5, 300]),
@@ -167,16 +175,28 @@ impl Generator {
         let mut script = Script { id: self.script_count, grain, method, steps: Vec::new() };
         self.script_count += 1;
         let at = Place { grain, in_transaction: method.is_transaction(), in_block: false, is_retried };
+        if self.tasks.iter().any(|(owner, ..)| *owner == grain) && self.random.random_bool(0.7) {
+            script.steps.push(self.task_step(grain));
+        }
         for _ in 0..self.random.random_range(1..=5) {
             script.steps.push(self.step(at));
             if !script.has_stable_calls() {
                 script.steps.pop();
             }
         }
+        // Something must come back to a task while it runs.
+        if script.steps.iter().any(|step| matches!(step, Step::Task(_, TaskOp::Start(_)))) {
+            let via = Via::SendAfterMs(self.pick(&[20, 60, 150, 600]));
+            script.steps.extend(self.invoke_at(via, grain, at));
+        }
         let is_unsteady =
             script.steps.iter().any(|step| matches!(step, Step::Block(Flow::AnyOrder | Flow::Cached, _)));
         if is_retried && self.random.random_bool(if is_unsteady { 0.8 } else { 0.3 }) {
             script.steps.push(self.failure());
+        }
+        if method == Method::Later {
+            let via = Via::LaterMs(self.pick(&[0, 20, 150]));
+            script.steps.push(Step::Invoke(via, self.script(grain, Method::Plain, false)));
         }
         Arc::new(script)
     }
@@ -196,8 +216,12 @@ impl Generator {
             Via::Call | Via::DetachedCall | Via::KeptCall => self.random.random_range(at.grain + 1..GRAINS),
             Via::Send | Via::SendAfterMs(_) => self.pick(&[0, 0, 1, 1, 2, 3]),
             Via::Reminder { .. } | Via::Timer => at.grain,
-            Via::Job => unreachable!("grains start no jobs"),
+            Via::Job | Via::LaterMs(_) => unreachable!("this is no step of its own"),
         };
+        self.invoke_at(via, grain, at)
+    }
+
+    fn invoke_at(&mut self, via: Via, grain: usize, at: Place) -> Option<Step> {
         self.scripts_left = self.scripts_left.checked_sub(1)?;
         self.receivers.extend((via == Via::Send && grain != at.grain).then_some(grain));
         // A few calls are ones that the manual says are refused.
@@ -208,7 +232,55 @@ impl Generator {
             (true, false, false) if at.is_retried && self.random.random_bool(0.4) => Method::Once,
             (true, false, false) | (false, ..) => self.first_method(),
         };
+        let method = self.sometimes_later(via, method);
         Some(Step::Invoke(via, self.script(grain, method, via.is_stored())))
+    }
+
+    fn sometimes_later(&mut self, via: Via, method: Method) -> Method {
+        let may_wait = via.is_call() && method == Method::Plain;
+        if may_wait && self.random.random_bool(0.3) { Method::Later } else { method }
+    }
+
+    /// Mostly an order that fits a task which the program starts in this grain.
+    fn task_step(&mut self, grain: usize) -> Step {
+        let own = Vec::from_iter(self.tasks.iter().filter(|(owner, ..)| *owner == grain).cloned());
+        let Some((_, name, plan)) = own.choose(&mut self.random).filter(|_| self.random.random_bool(0.9))
+        else {
+            let (name, plan) = (self.pick(&["a", "b"]), self.plan());
+            self.tasks.push((grain, name, plan.clone()));
+            return Step::Task(name, TaskOp::Start(plan));
+        };
+        let op = match self.random.random_range(0..10) {
+            0..6 if plan.stages.contains(&Stage::Wait) => TaskOp::Signal,
+            0..4 if plan.after_ms > 0 => TaskOp::PutOff,
+            0 => self.pick(&[TaskOp::Signal, TaskOp::PutOff]),
+            8.. => TaskOp::Replace(self.plan()),
+            _ => TaskOp::Cancel,
+        };
+        Step::Task(name, op)
+    }
+
+    fn plan(&mut self) -> Plan {
+        if self.random.random_bool(0.25) {
+            return Plan { after_ms: self.pick(&[0, 60, 300, 1000]), stages: Vec::new() };
+        }
+        let stages = (0..self.random.random_range(1..=4)).map(|_| self.stage()).collect();
+        Plan { after_ms: self.pick(&[0, 0, 0, 0, 100]), stages }
+    }
+
+    fn stage(&mut self) -> Stage {
+        use Reversal::{NoReturn, NoUndo, Undo};
+        let grain = self.random.random_range(0..GRAINS);
+        match self.random.random_range(0..16) {
+            0 => Stage::Refused { grain },
+            1 => Stage::GiveUp,
+            2..4 => Stage::SleepMs(self.pick(&[30, 700])),
+            4..7 => Stage::Wait,
+            _ => {
+                let reversal = self.pick(&[Undo, Undo, Undo, Undo, NoUndo, NoReturn]);
+                Stage::Post { grain, failures: self.pick(&[0, 0, 0, 1, 2]), reversal }
+            }
+        }
     }
 
     fn timed_send(&mut self, at: Place) -> Option<Step> {

@@ -8,6 +8,7 @@ use millet::{
     data::DataError,
     prelude::*,
     reminders::Schedule,
+    tasks::{Ended, HasTasks, NewTask, Task, TaskResult, Tasks},
     testing::{grain_id, repairs::Job},
 };
 use parking_lot::Mutex;
@@ -16,14 +17,19 @@ use crate::{
     entry::Entry,
     history::{ActId, Error, History, TurnId},
     interpreter::{self, Access, Memory},
+    methods::{Aliased, Answer as _, aliased},
+    plan::{Note, Stride},
     program::{Build, Field, GRAINS, Kind, Method, Program},
     subscriber::{NEWS, Subscriber},
+    tasks::{Errand, Signals},
 };
 
 /// The entry of the request context that names a call's act. As an argument, it would differ between tries.
 pub const CAUSE: &str = "act";
 /// The entry that names the request from outside. It stands for a player's identity.
 pub const REQUEST: &str = "request";
+/// The state in which a grain keeps its [`Note`]s.
+pub const NOTES: &str = "notes";
 const RETENTION: Duration = Duration::from_hours(30 * 24);
 const WRITE_BEHIND: Duration = Duration::from_millis(200);
 
@@ -48,6 +54,7 @@ pub struct Fields<'a> {
     pub states: [&'a mut Persistent<Vec<Entry>>; 3],
     pub table: &'a mut Table<u64, Entry>,
     pub paged: &'a mut PagedTable<u64, Entry>,
+    pub tasks: &'a mut Tasks,
 }
 
 /// The same, to read.
@@ -76,6 +83,8 @@ pub enum Later {
 
 /// What the interpreter needs of a type's generated code.
 pub trait Actor: Grain {
+    fn new_task(errand: Errand) -> NewTask<Self>;
+
     fn send(
         ctx: &Ctx<impl Grain>,
         key: u64,
@@ -92,69 +101,6 @@ pub trait Actor: Grain {
     ) -> BoxFuture<'_, Result<(), PlatformError>>;
 }
 
-/// A return type in which the word `Result` does not appear.
-type Aliased = Result<TurnId, TurnId>;
-
-/// What a generated reference returns, with or without an alias.
-trait Answer {
-    fn flat(self) -> Result<TurnId, Error>;
-}
-
-impl Answer for Result<TurnId, Error> {
-    fn flat(self) -> Self {
-        self
-    }
-}
-
-impl<E: Into<PlatformError>> Answer for Result<Aliased, E> {
-    fn flat(self) -> Result<TurnId, Error> {
-        self.map_err(Into::into)?.map_err(CallError::App)
-    }
-}
-
-fn aliased(answer: Result<TurnId, Error>) -> Aliased {
-    answer.map_err(|error| match error {
-        CallError::App(turn) => turn,
-        CallError::Platform(_) => unreachable!("the interpreter maps the errors of such a method"),
-    })
-}
-
-/// Calls the function that a generated reference or sender has for `$method`.
-macro_rules! by_method {
-    ($method:expr, $to:ident $args:tt $($then:tt)*) => {
-        match $method {
-            Method::Plain => $to.plain $args $($then)*,
-            Method::Once => $to.once $args $($then)*,
-            Method::Receipt => $to.receipt $args $($then)*,
-            Method::Transaction => $to.transaction $args $($then)*,
-            Method::OnceTransaction => $to.once_transaction $args $($then)*,
-            Method::ReceiptTransaction => $to.receipt_transaction $args $($then)*,
-            Method::Alias => $to.alias $args $($then)*,
-            Method::AliasTransaction => $to.alias_transaction $args $($then)*,
-            Method::Reader => $to.reader $args $($then)*,
-            Method::Join => unreachable!("only a call can join"),
-        }
-    };
-}
-
-/// Expands `$with` for the generated types of `$method` and of its arguments.
-macro_rules! by_method_type {
-    ($method:expr, $with:ident) => {
-        match $method {
-            Method::Plain => $with!(Plain, PlainArgs),
-            Method::Once => $with!(Once, OnceArgs),
-            Method::Receipt => $with!(Receipt, ReceiptArgs),
-            Method::Transaction => $with!(Transaction, TransactionArgs),
-            Method::OnceTransaction => $with!(OnceTransaction, OnceTransactionArgs),
-            Method::ReceiptTransaction => $with!(ReceiptTransaction, ReceiptTransactionArgs),
-            Method::Alias => $with!(Alias, AliasArgs),
-            Method::AliasTransaction => $with!(AliasTransaction, AliasTransactionArgs),
-            Method::Reader => unreachable!("contests have only calls and sends"),
-            Method::Join => unreachable!("only a call can join"),
-        }
-    };
-}
-
 /// Declares a grain type in a module of its own. `$added` is the argument of the new build.
 macro_rules! grain_type {
     ($module:ident, $name:tt, $kind:ident, $options:expr $(, $added:ident)?) => {
@@ -167,6 +113,8 @@ macro_rules! grain_type {
                 manual: Persistent<Vec<Entry>>,
                 table: Table<u64, Entry>,
                 paged: PagedTable<u64, Entry>,
+                tasks: Tasks,
+                notes: Persistent<Vec<Note>>,
                 memory: Memory,
             }
 
@@ -185,10 +133,18 @@ macro_rules! grain_type {
                         manual: c.state::<Vec<Entry>>(Field::Manual.slot()).manual(),
                         table: if is_new { c.formerly(table).table("rows") } else { c.table(table) },
                         paged: c.paged_table(Field::PagedTable.slot()),
+                        tasks: Tasks::declare(c),
+                        notes: c.state(NOTES),
                         memory: Memory::default(),
                     }
                 }
-                millet::states!(through, behind, manual, table, paged);
+                millet::states!(through, behind, manual, table, paged, tasks, notes);
+            }
+
+            impl HasTasks for Scripted {
+                fn tasks(&mut self) -> &mut Tasks {
+                    &mut self.tasks
+                }
             }
 
             #[millet::grain(name = $name, key = int)]
@@ -251,6 +207,34 @@ macro_rules! grain_type {
                 ) -> Result<TurnId, CallError<TurnId>> {
                     self.shared_turn(ctx, name, &[$($added)?]).await
                 }
+                async fn later(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> millet::Later<Result<TurnId, CallError<TurnId>>> {
+                    let first = self.turn(ctx, name, &[$($added)?]).await;
+                    let Some((wait, name)) = first.as_ref().ok().and_then(|it| interpreter::wait_of(ctx, *it))
+                    else {
+                        return millet::Later::ready(first);
+                    };
+                    $(let $added = true;)?
+                    let wait = millet::testing::pass(wait);
+                    ctx.later_async(wait, move |grain, ctx, ()| grain.turn(ctx, name, &[$($added)?]))
+                }
+
+                #[task(then = ended)]
+                async fn follow(task: &mut Task, errand: Errand) -> TaskResult<Signals> {
+                    crate::tasks::follow(task, errand).await
+                }
+                #[task(timed)]
+                async fn ring(&mut self, ctx: &Ctx<Self>, start: ActId) {
+                    self.notes.push(crate::tasks::ring(ctx, start));
+                }
+                #[transaction]
+                async fn post(
+                    &mut self, _ctx: &Ctx<Self>, stride: Stride, is_refused: bool
+                ) -> Result<(), String> {
+                    self.notes.push(Note::Posted(stride));
+                    if is_refused { Err("the plan says so".into()) } else { Ok(()) }
+                }
 
                 async fn reminder_count(&self, ctx: &Ctx<Self>) -> Result<usize, PlatformError> {
                     Ok(ctx.reminders().await?.len())
@@ -269,11 +253,15 @@ macro_rules! grain_type {
             }
 
             impl Scripted {
+                async fn ended(&mut self, _ctx: &Ctx<Self>, ended: Ended<Signals>) {
+                    self.notes.push(crate::tasks::ended(ended));
+                }
+
                 fn turn<'a>(
                     &'a mut self, ctx: &'a Ctx<Self>, name: String, added: &[bool]
                 ) -> BoxFuture<'a, Result<TurnId, Error>> {
-                    let Self { through, behind, manual, table, paged, memory } = self;
-                    let fields = Fields { states: [through, behind, manual], table, paged };
+                    let Self { through, behind, manual, table, paged, tasks, memory, .. } = self;
+                    let fields = Fields { states: [through, behind, manual], table, paged, tasks };
                     Box::pin(interpreter::turn(ctx, Access::Alone(fields, memory), name, added == [true]))
                 }
 
@@ -287,6 +275,10 @@ macro_rules! grain_type {
             }
 
             impl Actor for Scripted {
+                fn new_task(errand: Errand) -> NewTask<Self> {
+                    if errand.stages.is_empty() { Self::ring(errand.start) } else { Self::follow(errand) }
+                }
+
                 fn send(
                     ctx: &Ctx<impl Grain>, key: u64, delay: Option<Duration>, method: Method, name: String
                 ) -> Result<(), PlatformError> {
@@ -351,10 +343,11 @@ macro_rules! grain_type {
                     $(let $added = true;)?
                     let to = Self::from((**self).clone().with_context(CAUSE, cause.to_string()));
                     Box::pin(async move {
-                        if method == Method::Join {
-                            return to.join(name $(, $added)?).await;
+                        match method {
+                            Method::Join => to.join(name $(, $added)?).await,
+                            Method::Later => to.later(name $(, $added)?).await,
+                            _ => by_method!(method, to(name $(, $added)?).await.flat()),
                         }
-                        by_method!(method, to(name $(, $added)?).await.flat())
                     })
                 }
 

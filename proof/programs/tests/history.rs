@@ -9,7 +9,10 @@ use millet::{
     core::{Epoch, store::Version},
 };
 
-use crate::program::{Build, Field, Script, Step, Via};
+use crate::{
+    plan::{Accepted, Note, TaskEvent},
+    program::{Build, Field, Script, Step, Via},
+};
 
 /// An index into [`History::turns`].
 pub type TurnId = usize;
@@ -36,6 +39,14 @@ pub struct History {
     pub past: BTreeMap<(usize, Field), Timeline>,
     /// With history: a time, and what the store has after all grains were restored to it.
     pub restored: Option<(SystemTime, Contents)>,
+    /// What tasks have done.
+    pub task_events: Vec<TaskEvent>,
+    /// The notes that the store has at the end, each with its grain.
+    pub notes: Vec<(usize, Note)>,
+    /// The rows of the tasks at the end, as JSON.
+    pub task_rows: Vec<String>,
+    /// The same after the restore.
+    pub restored_task_rows: Option<Vec<String>>,
     /// Why a history could not be read or restored.
     pub refusal: Option<String>,
     /// The work that was left when the run gave up waiting.
@@ -94,6 +105,11 @@ pub enum Value {
     EffectKey(String),
     /// Whether the job counts its call as a success.
     JobCall(bool),
+    Accepted(Accepted),
+    /// A cancel or a put-off has returned false.
+    TooLate,
+    /// A start or a signal has got `BadArgument`.
+    Refused,
 }
 
 impl History {
@@ -142,6 +158,11 @@ impl Act {
         self.result.as_ref()?.as_ref().err()
     }
 
+    pub fn accepted(&self) -> Option<Accepted> {
+        let Some(Value::Accepted(accepted)) = self.value() else { return None };
+        Some(*accepted)
+    }
+
     /// The script that it calls, if it is a call.
     pub fn callee(&self) -> Option<&Script> {
         let Step::Invoke(via, script) = &self.step else { return None };
@@ -163,6 +184,8 @@ impl fmt::Display for History {
             writeln!(f, "turn {id} at {time:?}: {script:?} for act {cause} -> {end:?}")?;
             acts.iter().try_for_each(|act| writeln!(f, "    {}", line(*act)))?;
         }
+        self.task_events.iter().try_for_each(|event| writeln!(f, "{event:?}"))?;
+        writeln!(f, "notes {:?}, tasks {}", self.notes, self.task_rows.join(", "))?;
         writeln!(f, "stored {:?}, received {:?}, parked {:?}", self.stored, self.received, self.parked)?;
         writeln!(f, "past {:?}, restored {:?}", self.past, self.restored)
     }

@@ -17,6 +17,7 @@ use crate::{
     history::{ActId, End, Error, Turn, TurnId, Value},
     program::{Build, Field, Flow, GRAINS, Script, Step, Via},
     subscriber::NEWS,
+    tasks,
 };
 
 /// Millet repeats a failing reminder for ever. After so many tries its turn does nothing, so that the run ends.
@@ -64,6 +65,15 @@ pub fn stored_name(act: ActId) -> String {
 /// The act that has stored a message or reminder, from any text that contains its argument.
 pub fn stored_by(text: &str) -> Option<ActId> {
     text.split_once("<act ")?.1.split_once('>')?.0.parse().ok()
+}
+
+/// If this turn has ended with [`Via::LaterMs`]: the length of the wait, and the argument of the second turn.
+pub fn wait_of<G: Grain>(ctx: &Ctx<G>, turn: TurnId) -> Option<(Duration, String)> {
+    let programs = ctx.resource::<Programs>().unwrap();
+    let history = programs[ctx.int_key() as usize / GRAINS].history.lock();
+    let last = *history.turns[turn].acts.last()?;
+    let Step::Invoke(Via::LaterMs(ms), _) = history.acts[last].step else { return None };
+    Some((Duration::from_millis(ms), stored_name(last)))
 }
 
 pub async fn turn<'a, G: Actor>(
@@ -181,6 +191,7 @@ impl<G: Actor> Interpreter<'_, G> {
             Step::Save(state) => access.fields().states[*state as usize].save(ctx).await?,
             Step::Read(field) => return Ok(Value::Entries(read(access.shared(), *field).await?)),
             Step::Invoke(via, script) => return self.invoke(*via, script, act).await,
+            Step::Task(name, op) => return Ok(tasks::order(access.fields().tasks, ctx, (name, op), act)?),
             Step::Publish => ctx.topic(&NEWS).publish(ctx.key().to_string(), &(self.running.number, act))?,
             Step::SequenceId => {
                 return Ok(Value::Id(ctx.id_sequence(&format!("ids {}", self.running.number)).next().await?));
@@ -231,6 +242,8 @@ impl<G: Actor> Interpreter<'_, G> {
                 G::call_later(ctx, later, *method, stored_name).await?;
                 Ok(Value::Due(now + REMINDER_DELAY))
             }
+            // The method begins the wait when the script has ended.
+            Via::LaterMs(ms) => Ok(Value::Due(now + Duration::from_millis(ms))),
             Via::Timer => {
                 G::call_later(ctx, Later::Timer(TIMER_DELAY), *method, stored_name).await?;
                 Ok(Value::Due(now + TIMER_DELAY))
@@ -246,7 +259,7 @@ impl<G: Actor> Interpreter<'_, G> {
 impl<'a> Access<'a> {
     fn shared(&self) -> SharedFields<'_> {
         match self {
-            Self::Alone(Fields { states: [through, behind, manual], table, paged }, _) => {
+            Self::Alone(Fields { states: [through, behind, manual], table, paged, .. }, _) => {
                 SharedFields { states: [through, behind, manual], table, paged }
             }
             Self::Shared(fields) => *fields,

@@ -1,9 +1,13 @@
 //! A test that writes programs (proof/README.md, "Generated programs"). It uses only the public API.
 //!
 //! `generate` or `contest` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
-//! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small.
+//! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small. A stored task has
+//! a `plan`, which `tasks` runs.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
+
+#[macro_use]
+mod methods;
 
 mod campaign;
 mod contest;
@@ -18,16 +22,20 @@ mod jobs;
 mod model;
 mod pairs;
 mod past;
+mod plan;
 mod program;
 mod run;
 mod shrink;
 mod subscriber;
+mod tasks;
 
 use campaign::Campaign;
 use counts::Counts;
 use history::History;
 use millet_test_postgres::Server;
+use plan::Note;
 
+/// Shows G15.
 #[test]
 fn generated_programs_keep_the_promises_in_memory() {
     Campaign::run(generate::case, 0..16, None);
@@ -58,6 +66,10 @@ fn the_model_rejects_falsified_histories() {
     assert!(rejects(|history| history.stored.values_mut().for_each(Vec::clear)), "lost changes");
     assert!(rejects(|history| history.parked.clear()), "lost messages");
     assert!(rejects(|history| history.received.extend_from_within(..)), "doubled publishes");
+    assert!(rejects(|history| history.notes.retain(|it| !matches!(it.1, Note::Ended(..)))), "lost outcomes");
+    assert!(rejects(|history| history.notes.retain(|it| !matches!(it.1, Note::Posted(_)))), "lost steps");
+    assert!(rejects(|history| history.notes.extend_from_within(..)), "doubled outcomes");
+    assert!(rejects(|history| history.task_events.extend_from_within(..)), "steps that run again");
     assert!(rejects(|history| history.past.values_mut().for_each(Vec::clear)), "lost history");
     assert!(rejects(|history| history.restored.iter_mut().for_each(|it| it.1.clear())), "a wrong restore");
     assert!(

@@ -4,6 +4,8 @@ use std::{fmt, sync::Arc};
 
 use millet::testing::CrashAt;
 
+use crate::plan::TaskOp;
+
 /// The grains of one program.
 pub const GRAINS: usize = 4;
 /// As a number of tries: all.
@@ -78,6 +80,8 @@ pub enum Method {
     AliasTransaction,
     /// A transaction with `&self`. Only contests have it, with reads and calls.
     Reader,
+    /// A plain method that answers later. Only a call reaches it, and its last step is [`Via::LaterMs`].
+    Later,
 }
 
 /// A step that fails ends its turn with that error, as `?` does.
@@ -90,6 +94,8 @@ pub enum Step {
     Save(Field),
     Read(Field),
     Invoke(Via, Arc<Script>),
+    /// With the name of the task.
+    Task(&'static str, TaskOp),
     Publish,
     SequenceId,
     NewId,
@@ -133,6 +139,8 @@ pub enum Via {
     },
     /// A method timer of the turn's own grain, which fires once.
     Timer,
+    /// The second turn of a [`Method::Later`], after a wait of this length.
+    LaterMs(u64),
 }
 
 /// How the steps of a block run.
@@ -295,6 +303,11 @@ impl Step {
             Self::Publish
                 | Self::Invoke(Via::Send | Via::SendAfterMs(_) | Via::Reminder { in_commit: true, .. }, _)
         )
+    }
+
+    /// Such a step sends an alarm, unless one is on its way.
+    pub fn is_for_task(&self) -> bool {
+        matches!(self, Self::Task(..))
     }
 
     pub fn changed_field(&self) -> Option<Field> {

@@ -18,10 +18,11 @@ use crate::{
     counts::Counts,
     entry::Entry,
     faults::{Faults, writes_of},
-    grains::{self, Callee, HAS_HISTORY, Programs, Running},
+    grains::{self, Callee, HAS_HISTORY, NOTES, Programs, Running},
     history::{Contents, History, Value},
     interpreter::{call_name, stored_by},
     jobs, past,
+    plan::Note,
     program::{Build, Case, Deploy, GRAINS, Request, Step, Via},
     subscriber::SubscriberService,
 };
@@ -105,6 +106,7 @@ async fn look_back(cluster: &Cluster, running: &Running, history: &mut History, 
         past::read(cluster, running, history).await?;
         if let Some(at) = past::restore(cluster, running, history, seed).await? {
             history.restored = Some((at, contents(&*cluster.store(), running, history).await));
+            history.restored_task_rows = Some(task_rows(&*cluster.store(), running).await);
         }
         Ok::<_, DataError>(())
     };
@@ -184,7 +186,11 @@ async fn work_left(cluster: &Cluster, programs: &Programs) -> Option<(usize, Str
 async fn read_back(store: &dyn StateStore, running: &Running) -> History {
     let mut history = running.history.lock().clone();
     history.stored = contents(store, running, &history).await;
+    history.task_rows = task_rows(store, running).await;
     for grain in 0..GRAINS {
+        let notes = store.look(&running.grain_id(grain), NOTES).await.unwrap().value;
+        let notes: Vec<Note> = notes.map(|json| serde_json::from_slice(&json).unwrap()).unwrap_or_default();
+        history.notes.extend(notes.into_iter().map(|note| (grain, note)));
         let first_parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
         for message in store.inbox(&running.grain_id(grain), first_parked, 1024).await.unwrap().items {
             let text: String = message
@@ -202,6 +208,15 @@ async fn read_back(store: &dyn StateStore, running: &Running) -> History {
         }
     }
     history
+}
+
+async fn task_rows(store: &dyn StateStore, running: &Running) -> Vec<String> {
+    let mut all = Vec::new();
+    for grain in 0..GRAINS {
+        let rows = store.rows(RowRange::all(&running.grain_id(grain), "millet.tasks")).await.unwrap().rows;
+        all.extend(rows.items.iter().map(|(_, json)| String::from_utf8_lossy(json).into_owned()));
+    }
+    all
 }
 
 /// What the store has of the fields that the program has changed.

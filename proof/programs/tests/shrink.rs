@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::program::{Case, Deploy, Fault, GRAINS, Kind, Method, Program, Request, Script, Step, Via};
+use crate::{
+    plan::{Plan, TaskOp},
+    program::{Case, Deploy, Fault, GRAINS, Kind, Method, Program, Request, Script, Step, Via},
+};
 
 /// The most cases that one search tries.
 const RUNS: usize = 150;
@@ -83,7 +86,7 @@ fn simpler_programs(program: &Program) -> Vec<Program> {
 fn inner_scripts(script: &Script) -> impl Iterator<Item = Arc<Script>> {
     script.steps.iter().filter_map(|step| {
         let Step::Invoke(_, inner) = step else { return None };
-        (inner.method != Method::Join).then(|| inner.clone())
+        (!matches!(inner.method, Method::Join | Method::Later)).then(|| inner.clone())
     })
 }
 
@@ -104,6 +107,9 @@ fn simpler_steps(steps: &[Step]) -> Vec<Vec<Step>> {
         if let Step::Block(flow, inner) = step {
             all.push(replaced(steps, position, inner));
             all.extend(simpler_steps(inner).into_iter().map(|inner| with(Step::Block(*flow, inner))));
+        } else if let Step::Task(name, TaskOp::Start(plan) | TaskOp::Replace(plan)) = step {
+            let shorter = |stage| Plan { stages: replaced(&plan.stages, stage, &[]), ..*plan };
+            all.extend((0..plan.stages.len()).map(|it| with(Step::Task(name, TaskOp::Replace(shorter(it))))));
         } else if let Step::Invoke(via, script) = step {
             all.push(with(Step::Invoke(if via.is_call() { Via::Call } else { Via::Send }, script.clone())));
             all.extend(simpler_scripts(script).map(|script| with(Step::Invoke(*via, script))));

@@ -110,6 +110,10 @@ impl Model<'_> {
             Some((id, _)) if !self.is_plain(turn) || first_send.is_some_and(|send| send < id) => {
                 Write::Commit
             }
+            // An order for a task may have sent an alarm, or not.
+            Some((id, _)) if acts().any(|(order, act)| order < id && act.step.is_for_task()) => {
+                Write::InDoubt
+            }
             Some((_, save)) if save.value().is_some() => Write::Saved,
             Some(_) => Write::InDoubt,
             None if field == Field::WriteThrough || (field == Field::WriteBehind && first_send.is_some()) => {

@@ -7,10 +7,12 @@
 
 mod data;
 mod identity;
+mod later;
 mod messages;
 mod past;
 mod queue;
 mod requests;
+mod tasks;
 mod timers;
 mod turns;
 
@@ -59,6 +61,20 @@ pub enum Rule {
     Job,
     /// G13: at every time the histories add up, and a restore brings back what they show.
     History,
+    /// W1, W2: a second turn follows its stored first turn, once and in the same activation.
+    Later,
+    /// G15, W6: a task whose start is stored ends once, as its plan says. No other task runs.
+    TaskEnd,
+    /// W6, W9: a cancel, a replace or a put-off counts exactly if it is stored.
+    Cancel,
+    /// W6, W10: so does a signal, also an early one.
+    Signal,
+    /// W7, W11: a stored step never runs again, and a restore leaves tasks alone.
+    StoredStep,
+    /// W8: a step has one effect key, and its transaction takes effect once.
+    StepOnce,
+    /// W9: a task that fails or is cancelled leaves nothing that has an `undo`.
+    Compensation,
     UniqueIds,
     /// All work ends.
     Progress,
@@ -98,12 +114,15 @@ pub fn check(case: &Case, program: &Program, history: &History, counts: &mut Cou
     model.turns_serve_their_own_request()?;
     model.jobs_call_once()?;
     model.history_has_only_stored_changes()?;
+    model.second_turns_follow_their_first()?;
+    model.steps_take_effect_once()?;
     // Some claims depend on others.
     let mut known = None;
     while known.replace(model.claims.len()) != Some(model.claims.len()) {
         model.answers_are_true()?;
         model.stored_work_runs()?;
         model.publishes_arrive_once()?;
+        model.tasks_end_once()?;
         model.reads_see_what_is_stored()?;
     }
     model.messages_keep_their_order()?;

@@ -66,7 +66,7 @@ impl Model<'_> {
         for (id, act) in self.history.acts.iter().enumerate() {
             let Some(callee) = act.callee() else { continue };
             let Some(Ok(Value::AnswerOf(turn)) | Err(CallError::App(turn))) = act.result else { continue };
-            let cause = self.history.turns[turn].cause;
+            let cause = self.call_answered_by(turn);
             let keeps_answers = callee.method.is_once() || callee.method.is_transaction();
             let is_repeat = keeps_answers && self.identity(cause) == self.identity(id);
             if cause != id && !is_repeat {
@@ -91,7 +91,7 @@ impl Model<'_> {
         for (id, act) in self.history.acts.iter().enumerate().filter(|(_, act)| act.turn.is_none()) {
             if let Some(Ok(Value::AnswerOf(turn)) | Err(CallError::App(turn))) = act.result
                 && (act.value().is_some() || !self.may_be_no_answer(turn))
-                && !self.has_failed(turn, |act| act.step.is_send())
+                && !self.has_failed_to_send(turn)
                 && *answers.entry(self.identity(id)).or_insert(turn) != turn
             {
                 return violated(
@@ -128,6 +128,9 @@ impl Model<'_> {
     fn identity(&self, id: ActId) -> Option<Identity> {
         let act = &self.history.acts[id];
         let Step::Invoke(via, script) = &act.step else { return None };
+        if matches!(via, Via::LaterMs(_)) {
+            return None;
+        }
         let is_repeatable = script.method.is_once() || via.is_stored();
         if via.is_call() && script.method.has_receipt() {
             return Some(Identity { origin: Origin::Receipt(script.id), path: Vec::new(), is_repeatable });

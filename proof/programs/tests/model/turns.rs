@@ -48,7 +48,7 @@ impl Model<'_> {
             _ if turn.script.method.is_once() && self.has_ended_with_a_failure(id) => {
                 "#[once] stores no platform error, whatever wraps it"
             }
-            _ if self.has_failed(id, |act| act.step.is_send()) => {
+            _ if self.has_failed_to_send(id) => {
                 return Some((Rule::FailedSend, "it returned Err after a failed send"));
             }
             End::OwnError | End::PlatformError(_) => return None,
@@ -81,6 +81,7 @@ impl Model<'_> {
                         "its caller heard an Err that keeps changes",
                     )?;
                 }
+                Some(Err(CallError::Platform(_))) if self.second_turn_has_passed_on(&tries) => {}
                 Some(Err(CallError::Platform(error))) if error.ran() == Ran::No => {
                     if let Some(&turn) =
                         tries.last().filter(|turn| history.in_transaction(**turn) || self.has_added(**turn))
@@ -150,6 +151,7 @@ impl Model<'_> {
         self.case.spares(self.program)
             && self.history.turns.iter().all(|turn| turn.end != End::Panic)
             && !self.breaks_rules()
+            && !self.moves_a_grain_that_waits()
     }
 
     pub(super) fn is_spared_and_never_panics(&self, grain: usize) -> bool {
@@ -166,20 +168,32 @@ impl Model<'_> {
         matches!(self.history.acts_of(turn).last().and_then(Act::error), Some(CallError::Platform(_)))
     }
 
-    /// Whether the turn has added an entry or a message.
+    /// Whether the turn has added an entry, a message or a task.
     pub(super) fn has_added(&self, turn: TurnId) -> bool {
+        let adds =
+            |act: &Act| act.value().is_some() && (act.step.is_send() || matches!(act.step, Step::Add(_)));
         self.history
             .acts_of(turn)
-            .any(|act| act.value().is_some() && (act.step.is_send() || matches!(act.step, Step::Add(_))))
+            .any(|act| adds(act) || act.accepted().is_some_and(|it| it.started.is_some()))
     }
 
-    /// Whether the program makes a forbidden call, or goes on in a transaction after another grain's `Err`.
+    /// An order for a task that is refused counts as such a send.
+    pub(super) fn has_failed_to_send(&self, turn: TurnId) -> bool {
+        self.has_failed(turn, |act| act.step.is_send() || act.step.is_for_task())
+            || self.history.acts_of(turn).any(|act| act.value() == Some(&Value::Refused))
+    }
+
+    /// Whether the program makes a forbidden call, goes on in a transaction after another grain's `Err`, or fails after a
+    /// refused order for a task.
     fn breaks_rules(&self) -> bool {
         self.history.grain_acts().any(|(id, turn, act)| {
             let caller = &self.history.turns[turn];
             let goes_on = caller.end == End::Ok || caller.acts.last() != Some(&id);
             let is_refused = act.callee().is_some() && matches!(act.error(), Some(CallError::App(_)));
-            self.is_forbidden(act) || (self.history.in_transaction(turn) && is_refused && goes_on)
+            let fails_after_order = act.value() == Some(&Value::Refused) && caller.end != End::Ok;
+            self.is_forbidden(act)
+                || fails_after_order
+                || (self.history.in_transaction(turn) && is_refused && goes_on)
         })
     }
 

@@ -1,0 +1,66 @@
+//! The promises of later answers (docs/waiting.md, W1, W2).
+
+use super::{Fate, Model, Rule, Verdict, violated};
+use crate::{
+    history::{ActId, End, TurnId, Value},
+    program::{Step, Via},
+};
+
+impl Model<'_> {
+    /// A second turn runs at most once, after its wait, in the activation of its first turn, and only if that is stored.
+    pub(super) fn second_turns_follow_their_first(&mut self) -> Verdict {
+        let history = self.history;
+        for (id, first, act) in history.grain_acts() {
+            let (Step::Invoke(Via::LaterMs(_), _), Some(Value::Due(due))) = (&act.step, act.value()) else {
+                continue;
+            };
+            let fault = match history.tries(id)[..] {
+                [] => continue,
+                [second] if history.turns[second].at < *due => "runs early",
+                [second] if history.turns[second].epoch != history.turns[first].epoch => {
+                    "outlives its activation"
+                }
+                [_] if history.turns[first].end != End::Ok => "follows a turn that has failed",
+                [_] => {
+                    self.claim(first, Fate::Stored, Rule::Later, "its second turn has run")?;
+                    continue;
+                }
+                _ => "runs twice",
+            };
+            return violated(Rule::Later, format!("the second turn of act {id} {fault}"));
+        }
+        Ok(())
+    }
+
+    /// A known defect, which breaks R13: a second turn that passes on an error such as `Overloaded` tells its caller "did not
+    /// run", although its first turn is stored. Without this exception, seed 5 shows it.
+    pub(super) fn second_turn_has_passed_on(&self, first_turns: &[TurnId]) -> bool {
+        self.history.turns.iter().any(|turn| {
+            let first = self.history.acts[turn.cause].turn.filter(|first| first_turns.contains(first));
+            first.is_some() && matches!((turn.via, &turn.end), (Via::LaterMs(_), End::PlatformError(_)))
+        })
+    }
+
+    /// A migration ends the activation, and so its waits (W2).
+    pub(super) fn moves_a_grain_that_waits(&self) -> bool {
+        let history = self.history;
+        let grains = |is_such: fn(&Step) -> bool| {
+            history
+                .grain_acts()
+                .filter(move |(.., act)| is_such(&act.step))
+                .map(|(_, turn, _)| history.grain(turn))
+        };
+        grains(|step| *step == Step::Migrate).any(|moved| {
+            grains(|step| matches!(step, Step::Invoke(Via::LaterMs(_), _))).any(|it| it == moved)
+        })
+    }
+
+    /// The call that a turn answers. That of a second turn is its first turn's.
+    pub(super) fn call_answered_by(&self, turn: TurnId) -> ActId {
+        let turn = &self.history.turns[turn];
+        match (turn.via, self.history.acts[turn.cause].turn) {
+            (Via::LaterMs(_), Some(first)) => self.history.turns[first].cause,
+            _ => turn.cause,
+        }
+    }
+}
