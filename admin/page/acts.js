@@ -32,6 +32,15 @@ export function retryButton(name, id) {
   );
 }
 
+/** Force needs the permission destroy, so only `milletctl` has it. @param {Admin.StoredTask} task */
+export function taskButtons({ grain, id, name }) {
+  const [task, subject] = [{ grain, id }, `task ${name} of ${grainText(grain)}`];
+  return [
+    writeButton("Retry", subject, (options) => ask("RetryTask", { task, options })),
+    writeButton("Cancel", subject, (options) => ask("CancelTask", { task, options }), "Cancel the task"),
+  ];
+}
+
 /** @param {Admin.GrainName} name */
 export function callButton(name) {
   const prepare = async () => {
@@ -75,8 +84,9 @@ export function callButton(name) {
  * Shows the plan of a dry run first.
  * @param {string} verb @param {string} subject
  * @param {(options: Sparse<Admin.WriteOptions>) => Promise<{result?: Admin.WriteResult}>} write
+ * @param {string} [consent] the text of the button that confirms, if the verb alone could mislead
  */
-function writeButton(verb, subject, write) {
+function writeButton(verb, subject, write, consent) {
   const prepare = async () => {
     const [plan, operationId] = [await write({ dryRun: true }), newId()];
     const run = async () => {
@@ -88,16 +98,16 @@ function writeButton(verb, subject, write) {
     const steps = plan.result?.steps.map((step) => h("li", {}, step));
     return { content: [h("p", {}, "This is the plan:"), h("ul", {}, steps)], run, repeats: false };
   };
-  return operatorButton(verb, subject, () => dialog(verb, subject, prepare));
+  return operatorButton(verb, subject, () => dialog(verb, subject, prepare, consent));
 }
 
 /**
  * @param {string} verb @param {string} subject
  * @param {() => Promise<{content: Content, run: () => Promise<Content>, repeats: boolean}>} prepare
  */
-async function dialog(verb, subject, prepare) {
+async function dialog(verb, subject, prepare, consent = verb) {
   const [body, outcome] = [h("div", { class: "content" }, empty("Loading…")), h("div", { role: "status" })];
-  const [close, confirm] = [button("Close", () => element.close()), button(verb, false, { class: "primary" })];
+  const [close, confirm] = [button("Close", () => element.close()), button(consent, false, { class: "primary" })];
   const title = h("h2", { id: "act" }, `${verb} ${subject}`);
   /** @type {HTMLDialogElement} */
   const element = h("dialog", { "aria-labelledby": "act" }, title, body, outcome, h("footer", {}, close, confirm));

@@ -29,11 +29,17 @@ declare namespace Admin {
     ListChanges: [ListChangesRequest, ListChangesResponse];
     DiffPast: [DiffPastRequest, DiffPastResponse];
     ListReminders: [ListRemindersRequest, ListRemindersResponse];
+    ListTasks: [ListTasksRequest, ListTasksResponse];
+    ShowTask: [ShowTaskRequest, ShowTaskResponse];
+    RetryTask: [ChangeTaskRequest, ChangeTaskResponse];
+    CancelTask: [ChangeTaskRequest, ChangeTaskResponse];
   }
   interface CallGrainRequest { name?: GrainName; method: string; argumentsJson: string }
   interface CallGrainResponse { resultJson: string }
   interface ChangeCause { method: string; caller: string; sender: string; user: string; sinceMs: string }
   interface ChangeFilter { method?: string; build?: string; state?: string; fromMs?: string; toMs?: string }
+  interface ChangeTaskRequest { task?: TaskName; options?: WriteOptions }
+  interface ChangeTaskResponse { result?: WriteResult }
   interface ClientState { user: string; node: string; address: string; connectedMs: string }
   interface DataFileState { path: string; sha256: string; problem?: string }
   interface DiffPastRequest { name?: GrainName; from?: HistoryPoint; to?: HistoryPoint; state?: string }
@@ -97,6 +103,8 @@ declare namespace Admin {
   interface ListStoredResponse { grains: StoredGrain[]; nextToken: string; skippedStores: string[] }
   interface ListTablesRequest { name?: GrainName }
   interface ListTablesResponse { tables: StoredTable[] }
+  interface ListTasksRequest { type: string; key?: string; states: string[]; token: string }
+  interface ListTasksResponse { tasks: StoredTask[]; nextToken: string; unreadable: GrainName[] }
   interface MemberState { id: string; addr: string; voter: boolean; answers: boolean; lag: string[] }
   interface MessageFilter { type: string; key?: string; id?: string }
   interface MethodError { name?: GrainName; nodeName: string; method: string; timeMs: string; text?: string }
@@ -114,10 +122,15 @@ declare namespace Admin {
   interface ShardInfo { type: string; shard: number; state: string; node: string; nodeName: string; grant: string; toName: string; generation: number; pinnedTo: string }
   interface ShowInboxRequest { name?: GrainName; parked: boolean; token: string }
   interface ShowInboxResponse { messages: InboxMessage[]; nextToken: string }
+  interface ShowTaskRequest { task?: TaskName }
+  interface ShowTaskResponse { task?: StoredTask }
   interface SlowGrain { name?: GrainName; nodeName: string; method: string; tookMs: number }
   interface StoredGrain { name?: GrainName; states: string[] }
   interface StoredState { name: string; version: string; stored: boolean; bytes: string; value?: string; problem: string }
+  interface StoredStep { name: string; undo: boolean; state: string; attempts: number; error: string }
   interface StoredTable { store: string; name: string; rows: string }
+  interface StoredTask { grain?: GrainName; id: string; name: string; function: string; state: string; cancelled: boolean; startedMs: string; dueMs: string; step: string; attempts: number; error: string; progressJson: string; resultJson: string; steps: StoredStep[] }
+  interface TaskName { grain?: GrainName; name?: string; id?: string }
   interface Traffic { callsPerSecond: number; errorsPerSecond: number; p99Ms?: number }
   interface TypeCount { type: string; ownership: string; shards: number; active: string }
   interface TypeTraffic { type: string; lastMinute?: Traffic; calls: string[] }

@@ -12,6 +12,7 @@ import { parked } from "./views/messages.js";
 import { nodes } from "./views/nodes.js";
 import { player, players, room, rooms } from "./views/players.js";
 import { ring } from "./views/ring.js";
+import { task, tasks } from "./views/tasks.js";
 import { address, badge, button, field, form, heading, link, problem } from "./widgets.js";
 
 /** @type {Map<string, View>} */
@@ -25,6 +26,8 @@ const VIEWS = new Map(
     grains,
     grain,
     parked,
+    tasks,
+    task,
     players,
     player,
     rooms,
@@ -42,6 +45,7 @@ const NAVIGATION = [
   ["hot", "Hot and slow", "M13 2L4 14h7l-1 8 10-12h-8z"],
   ["grains", "Grains", "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 5 8-5M12 12v9"],
   ["parked", "Parked messages", "M3 5h18v14H3zM3 7l9 6 9-6"],
+  ["tasks", "Tasks", "M3 6l2 2 3-4M12 6h9M3 13l2 2 3-4M12 13h9M4 20h3M12 20h9"],
   ["players", "Players", "M8 7a4 4 0 1 0 8 0 4 4 0 1 0-8 0M4 21c0-8 16-8 16 0"],
   ["rooms", "Rooms", "M4 4h16v12H9l-5 5z"],
   ["events", "Events", "M2 12h4l3-8 6 16 3-8h4"],

@@ -10,7 +10,7 @@ use crate::{
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
-    shell, status, store, stub, template, top, user, version,
+    shell, status, store, stub, task, template, top, user, version,
 };
 
 /// For whoever is called at night and has never seen a cluster.
@@ -63,6 +63,9 @@ pub enum Command {
     /// The messages of sends: which wait, which are parked; retrying and dropping them.
     #[command(subcommand)]
     Inbox(inbox::Command),
+    /// Stored tasks: their steps, attempts and errors; retrying and cancelling them.
+    #[command(subcommand)]
+    Task(task::Command),
     /// Jobs, which call one method on many grains, once each.
     #[command(subcommand)]
     Job(job::Command),
@@ -131,6 +134,7 @@ impl Command {
             Self::Job(job) => job.is_read(),
             Self::History(history) => history.is_read(),
             Self::Inbox(inbox) => inbox.is_read(),
+            Self::Task(task) => task.is_read(),
             Self::Data(data) => matches!(data, data::Command::List { .. }),
             Self::Store(store) => matches!(store, store::Command::Status),
             Self::Node(node) => node.is_read(),
@@ -153,6 +157,7 @@ impl Command {
             Self::Job(job) => !job.is_read(),
             Self::History(history) => !history.is_read(),
             Self::Inbox(inbox) => !inbox.is_read(),
+            Self::Task(task) => !task.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
             Self::Data(data) => !matches!(
@@ -190,6 +195,7 @@ impl Command {
             Self::Job(job) => job::run(job, session).await?.into(),
             Self::History(history) => history::run(history, session).await?.into(),
             Self::Inbox(inbox) => inbox::run(inbox, session).await?.into(),
+            Self::Task(task) => task::run(task, session).await?.into(),
             Self::Data(data) => data::run(data, session).await?,
             Self::Store(store) => store::run(store, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),

@@ -42,6 +42,7 @@ mod state;
 mod status;
 mod store;
 mod stub;
+mod task;
 mod template;
 mod text;
 mod top;

@@ -10,6 +10,7 @@ use millet_proto::{
         history_service_client::HistoryServiceClient, inbox_service_client::InboxServiceClient,
         node_service_client::NodeServiceClient, placement_service_client::PlacementServiceClient,
         reminder_service_client::ReminderServiceClient, store_service_client::StoreServiceClient,
+        task_service_client::TaskServiceClient,
     },
     wire::members_client::MembersClient,
 };
@@ -165,6 +166,10 @@ impl Session {
 
     pub(crate) async fn history(&self) -> Result<HistoryServiceClient<Link>, Trouble> {
         Ok(HistoryServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn tasks(&self) -> Result<TaskServiceClient<Link>, Trouble> {
+        Ok(TaskServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub(crate) async fn inboxes(&self) -> Result<InboxServiceClient<Link>, Trouble> {

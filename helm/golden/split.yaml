@@ -1082,6 +1082,20 @@ spec:
           annotations:
             summary: "{{ $value }} messages to {{ $labels.type }} are parked, and wait for an operator."
             runbook_url: docs/operate/inbox.md
+        - alert: MilletTasksPaused
+          expr: "sum by (type) (increase(millet_tasks_halted_total{namespace=\"play\",service=\"game-millet-admin\",state=\"paused\"}[1h])) \u003e 0"
+          for: 0s
+          labels: { severity: warning, namespace: "play", service: game-millet-admin }
+          annotations:
+            summary: "Tasks of {{ $labels.type }} were paused, and wait for an operator."
+            runbook_url: docs/operate/tasks.md
+        - alert: MilletTasksStuck
+          expr: "sum by (type) (rate(millet_tasks_halted_total{namespace=\"play\",service=\"game-millet-admin\",state=\"stuck\"}[5m])) \u003e 0"
+          for: 10m
+          labels: { severity: warning, namespace: "play", service: game-millet-admin }
+          annotations:
+            summary: "The running build cannot go on with tasks of {{ $labels.type }}."
+            runbook_url: docs/operate/tasks.md
         - alert: MilletReceiversUnreachable
           expr: "sum by (cause) (rate(millet_inbox_missed_wakes_total{namespace=\"play\",service=\"game-millet-admin\",cause=\"sweep\"}[5m])) \u003e 0"
           for: 15m

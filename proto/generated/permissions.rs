@@ -81,4 +81,10 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.admin.v1.ReminderService/ListReminders", 1),
 ("/millet.admin.v1.ReminderService/CancelReminders", 3),
 ("/millet.admin.v1.ReminderService/RetryReminders", 2),
+("/millet.admin.v1.TaskService/ListTasks", 1),
+("/millet.admin.v1.TaskService/ShowTask", 1),
+("/millet.admin.v1.TaskService/RetryTask", 2),
+("/millet.admin.v1.TaskService/CancelTask", 2),
+("/millet.admin.v1.TaskService/ForceRetryTask", 3),
+("/millet.admin.v1.TaskService/ForceCancelTask", 3),
 ];

@@ -449,4 +449,13 @@ Shape { name: "millet.admin.v1.CancelRemindersRequest", request: true, fields: &
 Shape { name: "millet.admin.v1.CancelRemindersResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(204) },] },
 Shape { name: "millet.admin.v1.RetryRemindersRequest", request: true, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(442) },Field { number: 2, repeated: false, packs: false, message: Some(203) },] },
 Shape { name: "millet.admin.v1.RetryRemindersResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(204) },] },
+Shape { name: "millet.admin.v1.ListTasksRequest", request: true, fields: &[Field { number: 3, repeated: true, packs: false, message: None },] },
+Shape { name: "millet.admin.v1.ListTasksResponse", request: false, fields: &[Field { number: 1, repeated: true, packs: false, message: Some(452) },Field { number: 3, repeated: true, packs: false, message: Some(205) },] },
+Shape { name: "millet.admin.v1.StoredTask", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(205) },Field { number: 14, repeated: true, packs: false, message: Some(453) },] },
+Shape { name: "millet.admin.v1.StoredStep", request: false, fields: &[] },
+Shape { name: "millet.admin.v1.TaskName", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(205) },] },
+Shape { name: "millet.admin.v1.ShowTaskRequest", request: true, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(454) },] },
+Shape { name: "millet.admin.v1.ShowTaskResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(452) },] },
+Shape { name: "millet.admin.v1.ChangeTaskRequest", request: true, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(454) },Field { number: 2, repeated: false, packs: false, message: Some(203) },] },
+Shape { name: "millet.admin.v1.ChangeTaskResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(204) },] },
 ];

@@ -70,7 +70,7 @@ fn box_unary_calls(code: &str) -> String {
     boxed
 }
 
-const FILES: [&str; 21] = [
+const FILES: [&str; 22] = [
     "common",
     "links",
     "meta",
@@ -92,6 +92,7 @@ const FILES: [&str; 21] = [
     "millet/admin/v1/inbox",
     "millet/admin/v1/data",
     "millet/admin/v1/store",
+    "millet/admin/v1/task",
 ];
 
 /// The service `Peer` once more, with frames that the transport reads and writes itself (`src/frame.rs`).

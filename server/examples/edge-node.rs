@@ -132,7 +132,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         builder = builder.address_bans();
     }
     if std::env::var_os("HEROES").is_some() {
-        builder = builder.reminders().grain::<heroes::Hero>().grain::<heroes::Monster>();
+        builder =
+            builder.reminders().grain::<heroes::Hero>().grain::<heroes::Monster>().grain::<heroes::Quest>();
     }
     let node = builder
         .config(Config::from_env()?)

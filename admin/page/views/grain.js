@@ -1,4 +1,4 @@
-// One grain: its activation, errors, states, tables, reminders, timeline, inbox and lease history.
+// One grain: its activation, errors, states, tables, reminders, tasks, timeline, inbox and lease history.
 
 import { callButton, operatorButton } from "../acts.js";
 import { ask, newId, status } from "../api.js";
@@ -10,6 +10,7 @@ import { lastErrors } from "./activity.js";
 import { phase, turn } from "./grains.js";
 import { timeline } from "./history.js";
 import { inbox } from "./messages.js";
+import { taskList } from "./tasks.js";
 
 /** A larger stored state is not loaded. Nodes have the same limit for the states of an active grain. */
 const STATE_BYTES = 65_536;
@@ -41,6 +42,7 @@ export function grain({ type = "", key = "" }) {
       card("Reminders", reminders(name)),
     ),
     rows,
+    card("Tasks", taskList(name)),
     timeline(name),
     card("Inbox", inbox(name)),
     card(

@@ -44,8 +44,8 @@ export const phase = ({ phase }) =>
 export const turn = ({ running, runningMs }) => running && `${running}, for ${duration(runningMs)}`;
 
 /** @param {string} name @param {string | undefined} chosen @param {(cluster: Admin.GetStatusResponse) => string[]} values */
-function choice(name, chosen, values) {
-  const element = select(name, [["", "All"], ...(chosen ? [[chosen]] : [])], chosen);
+export function choice(name, chosen, values, none = "All") {
+  const element = select(name, [["", none], ...(chosen ? [[chosen]] : [])], chosen);
   status().then(
     (cluster) => values(cluster).forEach((value) => value !== chosen && element.add(h("option", { value }, value))),
     () => element.add(h("option", { disabled: true }, "The others could not be loaded")),

@@ -128,6 +128,7 @@ pub(super) fn certificate(out: &mut Exposition, port: &str, expiry: &Expiry) {
 fn grains(out: &mut Exposition, runtime: &Runtime) {
     for figures in runtime.figures() {
         grain_type(out, &figures);
+        super::tasks::show(out, runtime, &figures);
     }
     out.calls("caller", &runtime.call_outcomes());
     let stats = runtime.stats();

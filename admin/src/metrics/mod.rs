@@ -1,7 +1,7 @@
 //! The list of all exported metrics, with name, unit and help text. docs/operate/metrics.md is generated from it.
 //!
 //! - `collect`: reads the parts of a node. `clients`: those of the client edge. `commits`: sends and transactions.
-//!   `network`: peers and followers.
+//!   `network`: peers and followers. `tasks`: stored tasks.
 //! - `text`: writes the samples in Prometheus's text format.
 //! - `page`: the list as a page.
 
@@ -10,6 +10,7 @@ mod collect;
 mod commits;
 mod network;
 mod page;
+mod tasks;
 mod text;
 
 #[doc(hidden)]
@@ -186,6 +187,14 @@ metrics! {
         "Attempts of transactions that were taken back and repeated, mostly because a grain was busy.";
     RequestsReplayed = Counter "millet_requests_replayed_total" []
         "Repeated requests with an id that got their stored answer.";
+    TasksStarted = Counter "millet_tasks_started_total" ["type"]
+        "Stored tasks started.";
+    TasksEnded = Counter "millet_tasks_ended_total" ["type", "outcome"]
+        "Tasks ended: done, failed or cancelled.";
+    TaskAttemptsFailed = Counter "millet_task_attempts_failed_total" ["type"]
+        "Failed attempts of steps and compensations.";
+    TasksHalted = Counter "millet_tasks_halted_total" ["type", "state"]
+        "Tasks paused, or found stuck, which repeats every minute.";
     UnknownFieldsDropped = Counter "millet_unknown_fields_dropped_total" []
         "States and rows that lost stored fields which this build does not know. The log names the fields.";
     UnknownFieldsSkipped = Counter "millet_unknown_fields_skipped_total" []

@@ -6,7 +6,8 @@
 //! - `guard`: authorization.
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes. `request_text`: a request in the audit.
-//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `history`, `job`, `data`, `store`: one service each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `task`, `history`, `job`, `data`, `store`:
+//!   one service each.
 //! - `console`: what only the console asks for.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `reshard`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
@@ -47,6 +48,7 @@ mod request_text;
 mod reshard;
 mod ring;
 mod store;
+mod task;
 mod unhosted;
 mod unowned;
 mod write;
@@ -69,6 +71,7 @@ use millet_proto::{
         inbox_service_server::InboxServiceServer, job_service_server::JobServiceServer,
         node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
         reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
+        task_service_server::TaskServiceServer,
     },
     status::cause::StatusCause,
     wire::{
@@ -221,6 +224,7 @@ impl Admin {
             .add_service(ReminderServiceServer::new(reminder::Service(self.clone())))
             .add_service(InboxServiceServer::new(inbox::Service(self.clone())))
             .add_service(StoreServiceServer::new(store::Service(self.clone())))
+            .add_service(TaskServiceServer::new(task::Service(self.clone())))
             .add_service(data)
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];

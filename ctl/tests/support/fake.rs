@@ -16,6 +16,7 @@ use millet_proto::{
         placement_service_server::{PlacementService, PlacementServiceServer},
         reminder_service_server::ReminderServiceServer,
         store_service_server::StoreServiceServer,
+        task_service_server::TaskServiceServer,
         *,
     },
     backup::Writer,
@@ -46,6 +47,7 @@ pub async fn start() -> String {
         .add_service(HistoryServiceServer::new(Fake))
         .add_service(InboxServiceServer::new(Fake))
         .add_service(ReminderServiceServer::new(Fake))
+        .add_service(TaskServiceServer::new(Fake))
         .add_service(DataServiceServer::new(Fake))
         .add_service(StoreServiceServer::new(FakeStore::default()))
         .add_service(MembersServer::new(Fake))

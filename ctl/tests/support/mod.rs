@@ -9,6 +9,7 @@ mod fake_history;
 mod fake_inboxes;
 mod fake_jobs;
 mod fake_reminders;
+mod fake_tasks;
 pub mod purse;
 pub mod typed;
 pub mod typed_projects;

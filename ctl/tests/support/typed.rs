@@ -80,6 +80,20 @@ pub const VERBS: &[(&str, &[&str])] = &[
     ("history-show", &["* history show inn/7 --before 2", "history show inn/7 --at 14:30"]),
     ("history-diff", &["* history diff inn/7 --change 2"]),
     ("history-restore", &["* history restore inn/7 --at 2026-09-21T14:13Z --one-sided --operation-id h-1"]),
+    ("task-list", &["* task list inn --state paused,stuck"]),
+    ("task-show", &["* task show inn/7 stay", "task show inn/7"]),
+    (
+        "task-retry",
+        &["* task retry inn/7 stay --operation-id r-1", "task retry inn/7 --id 5 --force --operation-id r-2"],
+    ),
+    (
+        "task-cancel",
+        &[
+            "* task cancel inn/7 stay --operation-id c-1",
+            "task cancel inn/7 stay --force --dry-run --operation-id c-2",
+            "task cancel inn/7 stay --id 5",
+        ],
+    ),
     ("inbox-list", &["* inbox list inn"]),
     ("inbox-show", &["* inbox show inn/7"]),
     (

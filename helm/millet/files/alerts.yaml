@@ -303,6 +303,18 @@
   severity: warning
   says: "{{ $value }} messages to {{ $labels.type }} are parked, and wait for an operator."
   page: inbox
+- alert: MilletTasksPaused
+  expr: sum by (type) (increase(millet_tasks_halted_total{SEL,state="paused"}[1h])) > 0
+  for: 0s
+  severity: warning
+  says: "Tasks of {{ $labels.type }} were paused, and wait for an operator."
+  page: tasks
+- alert: MilletTasksStuck
+  expr: sum by (type) (rate(millet_tasks_halted_total{SEL,state="stuck"}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "The running build cannot go on with tasks of {{ $labels.type }}."
+  page: tasks
 - alert: MilletReceiversUnreachable
   expr: sum by (cause) (rate(millet_inbox_missed_wakes_total{SEL,cause="sweep"}[5m])) > 0
   for: 15m

@@ -79,6 +79,18 @@ async function isAccessible(page) {
   deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), []);
 }
 
+/** Only tables may scroll sideways. */
+async function fitsPhone(page, name) {
+  const size = page.viewportSize();
+  for (const width of [1280, 390]) {
+    await page.setViewportSize({ width, height: 800 });
+    const folder = process.env.SCREENSHOTS;
+    if (folder) await page.screenshot({ path: join(folder, `console-${name}-${width}.png`), fullPage: true });
+    ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"));
+  }
+  await page.setViewportSize(size);
+}
+
 /** Whether a part of a table shows without scrolling sideways. */
 const isInSight = (part) =>
   part.evaluate((it) => it.getBoundingClientRect().right <= it.closest(".table").getBoundingClientRect().right + 1);
@@ -160,6 +172,31 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
     match(await call(page, "pay", { gold: 1, excuse: "" }).catch(String), /has not run/);
   });
 
+  await t.test("finds a paused task, and retries and cancels it", async () => {
+    const argumentsJson = JSON.stringify({ text: HOSTILE });
+    const begin = { name: { type: "game.Quest", key: "1" }, method: "begin", argumentsJson };
+    await until(() => ask(page, "CallGrain", begin, { "millet-request-id": "8".repeat(32) }).catch(console.warn));
+    await open(page, "Tasks");
+    await page.getByLabel("Type").selectOption("game.Quest");
+    await page.getByLabel("State").selectOption("Paused or stuck");
+    await press(page.locator("button[name=show]"));
+    await shows(card(page, "Tasks"), /pausedgame\.Quest\/1travel1.*<img src=x.*\\u\{202e\}/);
+    await fitsPhone(page, "tasks");
+    await press(card(page, "Tasks").getByRole("link").first());
+    await shows(card(page, "Steps"), "hiredone1");
+    await shows(card(page, "Status"), /no try left: <img src=x.*progress"<img/);
+    ok(!(await page.textContent("main")).includes("\u202e"));
+    equal(await page.locator("main img").count(), 0);
+    await fitsPhone(page, "task");
+    await isAccessible(page);
+    await press(button(page, "Retry"));
+    await confirm(page, "Retry", /Done: the paused task \d+ goes on now/);
+    await press(button(page, "Cancel"));
+    await confirm(page, "Cancel the task", "its compensations run");
+    await shows(card(page, "Status"), /Statecancelled.*progress/);
+    equal(await card(page, "Status").getByRole("button").count(), 0);
+  });
+
   await t.test("sees calls, errors, and hot and slow grains", async () => {
     await insist(page, "hunt", { from: 0, to: 60 });
     await open(page, "Hot and slow");
@@ -231,7 +268,7 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
 
   await t.test("is named in the audit, without users' data", async () => {
     await open(page, "Audit");
-    for (const method of ["CallGrain", "RetryMessages", "DrainNode", "ListRows"]) {
+    for (const method of ["CallGrain", "RetryMessages", "CancelTask", "DrainNode", "ListRows"]) {
       await shows(page.locator("tbody tr"), new RegExp(`127\\.0\\.0\\.1:\\d+ ann${method}.*ok$`));
     }
     await shows(card(page, "Operations"), 'name: {type: "game.Hero", key: ');
@@ -247,7 +284,8 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
     await shows(card(page, "Inbox"), "needs the permission operate");
     await shows(card(page, "Last errors"), "payneeds the permission operate");
     equal(await button(page, "Call").count(), 0);
-    for (const method of ["CallGrain", "DrainNode", "RetryMessages", "ListRows", "ShowInbox", "DiffPast"]) {
+    const writes = ["CallGrain", "DrainNode", "RetryMessages", "RetryTask", "CancelTask"];
+    for (const method of [...writes, "ListRows", "ShowInbox", "DiffPast"]) {
       match(await ask(page, method, {}).catch(String), /needs the permission operate/);
     }
   });

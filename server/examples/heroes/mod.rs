@@ -1,8 +1,13 @@
-//! Grains with everything that the console shows: states, a table, a reminder, sends that are parked, and shards.
+//! Grains with everything that the console shows: states, a table, a reminder, sends that are parked, shards, and a task.
 
 use std::time::Duration;
 
-use millet::{PagedTable, prelude::*, reminders::Schedule};
+use millet::{
+    PagedTable,
+    prelude::*,
+    reminders::Schedule,
+    tasks::{StepError, Task, TaskResult, Tasks},
+};
 
 /// A leased grain.
 pub struct Hero {
@@ -73,5 +78,31 @@ impl Monster {
     /// Fails for every tenth key.
     async fn hit(&self, ctx: &Ctx<Self>) -> Result<(), String> {
         if ctx.int_key() % 10 == 9 { Err("missed".into()) } else { Ok(()) }
+    }
+}
+
+/// A grain with a stored task.
+#[derive(millet::all::Grain)]
+pub struct Quest {
+    #[tasks]
+    tasks: Tasks,
+}
+
+#[millet::grain(name = "game.Quest", key = int)]
+impl Quest {
+    /// Its last step never gets an answer, so it is paused.
+    #[task]
+    async fn escort(task: &mut Task, text: String) -> TaskResult<()> {
+        let hire = task.step("hire", async |step| step.progress(&text).await);
+        hire.undo(async |_, ()| Ok(())).await?;
+        task.sleep("rest", Duration::ZERO).await;
+        task.step("travel", async |_| Err(StepError::unknown(&text))).tries(1).await
+    }
+
+    /// Starts the task, with `text` as its name, its progress and its error.
+    #[outside]
+    #[once]
+    async fn begin(&mut self, ctx: &Ctx<Self>, text: String) -> Result<(), PlatformError> {
+        self.tasks.start(ctx, &text, Self::escort(text.clone())).map(drop)
     }
 }

@@ -4,6 +4,7 @@
 //! is sent only if no earlier one is on its way, which makes it free to cancel a task or to put it off.
 
 use std::{
+    any::Any,
     collections::BTreeMap,
     sync::{Arc, Weak},
 };
@@ -15,6 +16,7 @@ use serde::Serialize;
 use tokio::sync::Notify;
 
 use super::{
+    counts::{Tally, TaskEvent},
     names::{TaskId, WhichTask},
     rows::{Head, Key, METHOD, OfGrain, Order, Part, Row, SentSignal, StepRow, TaskState, Value},
     status::TaskStatus,
@@ -35,7 +37,12 @@ const GRAIN_ROWS: usize = 20_000;
 const ENDED: usize = 100;
 const ENDED_BYTES: usize = 2 * 1024 * 1024;
 
+/// Finds the book in a grain of the right type.
+pub(super) type BookOf = fn(&mut dyn Any) -> &mut Book;
+
 pub(super) struct Book {
+    pub(super) book_of: BookOf,
+    pub(super) tally: Tally,
     pub(super) rows: Table<Key, Row>,
     pub(super) news: News,
     /// Each run owns its `Notify`, which tells it of a cancel.
@@ -43,8 +50,8 @@ pub(super) struct Book {
 }
 
 impl Book {
-    pub(super) fn new(rows: Table<Key, Row>) -> Self {
-        Self { rows, news: News::default(), runs: BTreeMap::new() }
+    pub(super) fn new(rows: Table<Key, Row>, book_of: BookOf) -> Self {
+        Self { book_of, tally: Tally::NONE, rows, news: News::default(), runs: BTreeMap::new() }
     }
 
     /// The oldest first.
@@ -132,12 +139,17 @@ impl Book {
     }
 
     /// An id above all earlier ones. It follows the clock, so that ids do not repeat after the grain was erased.
-    pub(super) fn new_id(&mut self, now_ms: u64) -> TaskId {
+    pub(super) fn new_id(&mut self, turn: AnyTurn<'_>, now_ms: u64) -> TaskId {
         let mut grain = self.of_grain();
         grain.last_id = (grain.last_id + 1).max(now_ms * 1000);
         let id = TaskId(grain.last_id);
         self.set_of_grain(grain);
+        self.tally.add_if_stored(turn, self.book_of, id, TaskEvent::Started);
         id
+    }
+
+    pub(super) fn last_id(&self) -> TaskId {
+        TaskId(self.of_grain().last_id)
     }
 
     /// Makes sure that an alarm rings by this time.
@@ -184,7 +196,7 @@ impl Book {
         receives: bool,
     ) -> Result<(), PlatformError> {
         if !receives {
-            self.end(id);
+            self.end(turn, id);
             return Ok(());
         }
         send(turn, &Order::Deliver(id), 0)?;
@@ -193,17 +205,19 @@ impl Book {
     }
 
     /// Ends a task. Only its head and its progress stay.
-    pub(super) fn end(&mut self, id: TaskId) {
+    pub(super) fn end(&mut self, turn: AnyTurn<'_>, id: TaskId) {
         self.remove(id, &[Part::Arguments, Part::Step, Part::Undo, Part::Signals]);
         let progress_bytes = self.json(Part::Progress, id).map_or(0, String::len);
         let head = self.edit(id);
         head.returned.take_if(|returned| head.cancel.is_some() && returned.is_ok());
-        head.settle(match (head.cancel, &head.returned) {
-            (None, Some(Ok(_))) => TaskState::Done,
-            (None, Some(Err(_))) => TaskState::Failed,
-            (Some(_), _) | (None, None) => TaskState::Cancelled,
-        });
+        let (state, event) = match (head.cancel, &head.returned) {
+            (None, Some(Ok(_))) => (TaskState::Done, TaskEvent::Done),
+            (None, Some(Err(_))) => (TaskState::Failed, TaskEvent::Failed),
+            (Some(_), _) | (None, None) => (TaskState::Cancelled, TaskEvent::Cancelled),
+        };
+        head.settle(state);
         head.bytes = progress_bytes + head.returned.iter().flatten().map(String::len).sum::<usize>();
+        self.tally.add_if_stored(turn, self.book_of, id, event);
         self.forget_ended(id);
     }
 
@@ -287,5 +301,10 @@ impl Order {
         }
         let order = serde_json::to_string(self).expect("plain data always encodes");
         millet_codec::calls::encode_named(&Arguments { order }, METHOD).expect("a short text always encodes")
+    }
+
+    /// Why the grain has refused an order, from the encoded error of its call.
+    pub fn refusal(encoded: &bytes::Bytes) -> String {
+        millet_codec::calls::decode_named(encoded, METHOD).unwrap_or_else(|error| error.to_string())
     }
 }

@@ -8,6 +8,7 @@ use millet_runtime::beside::AnyTurn;
 use super::{
     attempts::{Attempts, Failure, Policy, Verdict},
     book::Book,
+    counts::TaskEvent,
     error::shortened,
     names::TaskId,
     rows::{Head, Part, Row, StepEnd, StepRow, TaskState, Value},
@@ -115,6 +116,7 @@ impl Entry<'_> {
         failure: Failure,
         policy: Policy,
     ) -> Result<StepEnd, Stop> {
+        self.book.tally.add(TaskEvent::AttemptFailed);
         let verdict = self.book.edit(self.id).attempts.fail(failure, policy);
         self.obey(verdict, name, why)
     }
@@ -254,6 +256,7 @@ impl Entry<'_> {
 
     /// Leaves the task to another build (W11).
     pub(super) fn stick(&mut self, why: String) -> Stop {
+        self.book.tally.add(TaskEvent::Stuck);
         let (why, head) = (shortened(why), self.book.edit(self.id));
         if head.error.as_ref() != Some(&why) {
             tracing::warn!(grain = %self.turn.grain(), task = head.name, why, "a task is stuck");
@@ -271,6 +274,7 @@ impl Entry<'_> {
     }
 
     pub(super) fn pause(&mut self, why: String) -> Stop {
+        self.book.tally.add(TaskEvent::Paused);
         let (why, head) = (shortened(why), self.book.edit(self.id));
         tracing::error!(grain = %self.turn.grain(), task = head.name, why, "a task is paused until an operator acts");
         (head.state, head.due_ms, head.error) = (TaskState::Paused, None, Some(why));

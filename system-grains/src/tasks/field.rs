@@ -1,6 +1,6 @@
 //! The field by which a grain starts, cancels, signals and reads its tasks. Each change is part of the turn's commit (W6).
 
-use std::time::SystemTime;
+use std::{any::Any, time::SystemTime};
 
 use millet_codec::stream::Page;
 use millet_core::{ErrorKind, PlatformError, sabotage};
@@ -53,10 +53,10 @@ pub trait DeclaresTasks: Grain {
 
 impl Tasks {
     /// Declares the field in a `create` of your own. Name it in `states!` too, and implement [`HasTasks`].
-    pub fn declare<G: DeclaresTasks>(c: &mut Create<'_, G>) -> Self {
+    pub fn declare<G: DeclaresTasks + HasTasks>(c: &mut Create<'_, G>) -> Self {
         millet_runtime::beside::note_tasks(c, || G::KINDS.iter().map(Kind::signature).collect());
         // A restore must not make a finished step run again (W11).
-        Self { book: Book::new(c.table(TABLE).never_restored()), kinds: G::KINDS }
+        Self { book: Book::new(c.table(TABLE).never_restored(), book_of::<G>), kinds: G::KINDS }
     }
 
     /// Starts a task with this turn's commit: `self.tasks.start(ctx, "order", Self::deliver(item))?`.
@@ -70,7 +70,8 @@ impl Tasks {
         name: &str,
         task: NewTask<G>,
     ) -> Result<TaskId, PlatformError> {
-        self.add(AnyTurn::of(ctx), name, task.any, false)
+        let turn = self.counted_turn(ctx);
+        self.add(turn, name, task.any, false)
     }
 
     /// As [`start`](Self::start), but first cancels a task of this name. Its compensations run beside the new task.
@@ -83,7 +84,8 @@ impl Tasks {
         name: &str,
         task: NewTask<G>,
     ) -> Result<TaskId, PlatformError> {
-        self.add(AnyTurn::of(ctx), name, task.any, true)
+        let turn = self.counted_turn(ctx);
+        self.add(turn, name, task.any, true)
     }
 
     /// Cancels a task: it begins no further step, runs its compensations, and ends as cancelled. Returns false, and changes
@@ -96,7 +98,8 @@ impl Tasks {
         ctx: &Ctx<G>,
         task: impl Into<WhichTask<'a>>,
     ) -> Result<bool, PlatformError> {
-        self.cancel_as(AnyTurn::of(ctx), task.into(), Cancel::Cancelled)
+        let turn = self.counted_turn(ctx);
+        self.cancel_as(turn, task.into(), Cancel::Cancelled)
     }
 
     /// Gives a task that has not begun another time. Returns false, and changes nothing, for any other.
@@ -157,6 +160,13 @@ impl Tasks {
         }
     }
 
+    /// A turn that may start or end a task.
+    pub(super) fn counted_turn<'a, G: Grain>(&mut self, ctx: &'a Ctx<G>) -> AnyTurn<'a> {
+        let turn = AnyTurn::of(ctx);
+        self.book.tally.attach(turn, &|| ctx.resource().ok());
+        turn
+    }
+
     pub(super) fn kind(&self, name: &str) -> Option<&'static Kind> {
         self.kinds.iter().find(|kind| kind.name == name)
     }
@@ -193,7 +203,7 @@ impl Tasks {
         let due_ms = task.not_before_ms.max(now_ms.saturating_add(task.delay_ms));
         self.book.set_alarm(turn, due_ms)?;
         self.cancel_as(turn, name.into(), Cancel::Replaced)?;
-        let id = self.book.new_id(now_ms);
+        let id = self.book.new_id(turn, now_ms);
         let head = Head::new(id, name, task.kind, turn.random_u64(), (now_ms, due_ms), arguments.len());
         self.book.rows.insert(Part::Head.of(id), Row(Value::Head(Box::new(head))));
         self.book.rows.insert(Part::Arguments.of(id), Row(Value::Json(arguments)));
@@ -297,6 +307,10 @@ impl Tasks {
         self.book.rows.insert(Part::Signals.of(id), Row(Value::Signals(signals)));
         Ok(())
     }
+}
+
+fn book_of<G: HasTasks>(grain: &mut dyn Any) -> &mut Book {
+    &mut grain.downcast_mut::<G>().expect("a book's turns are those of its own grain").tasks().book
 }
 
 impl StateOrTable for Tasks {

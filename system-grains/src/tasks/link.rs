@@ -1,12 +1,12 @@
 //! A run's way to its grain: it queues a turn there, and waits until that is stored.
 
-use std::{any::Any, sync::Arc};
+use std::sync::Arc;
 
 use millet_runtime::beside::Beside;
 use tokio::sync::Notify;
 
 use super::{
-    book::Book,
+    book::BookOf,
     entry::{Entry, Standing, Stop},
     names::TaskId,
 };
@@ -14,8 +14,7 @@ use super::{
 #[derive(Clone)]
 pub(super) struct Link {
     pub(super) beside: Beside,
-    /// Finds the book in a grain of the right type.
-    pub(super) book_of: fn(&mut dyn Any) -> &mut Book,
+    pub(super) book_of: BookOf,
     pub(super) id: TaskId,
     /// Identifies the run, and tells it of a cancel.
     pub(super) cancelled: Arc<Notify>,

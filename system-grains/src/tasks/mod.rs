@@ -25,10 +25,12 @@
 //! - Only the outcome's own turn ends a task, so a cancel counts until then (W9).
 //! - What only an operator can decide pauses the task. It never compensates on a guess (`attempts.rs`).
 //!
-//! `rows.rs` has the stored form, `status.rs` what readers see, and `kind.rs` what generated code calls.
+//! `rows.rs` has the stored form, `status.rs` what readers see, and `kind.rs` what generated code calls. `stored.rs` reads
+//! the store for operators, and `counts.rs` counts for the metrics.
 
 mod attempts;
 mod book;
+mod counts;
 mod entry;
 mod error;
 mod field;
@@ -40,6 +42,7 @@ mod rows;
 mod run;
 mod status;
 mod step;
+mod stored;
 mod task;
 
 pub use error::{StepError, TaskError, TaskResult};
@@ -63,11 +66,14 @@ pub mod generated {
     };
 }
 
-/// What operators and tests use: the method that takes an [`Order`](operate::Order) as JSON, and the stored rows.
+/// What operators and tests use: the method that takes an [`Order`](operate::Order) as JSON, the stored rows, and
+/// the counts.
 #[doc(hidden)]
 pub mod operate {
     pub use super::{
+        counts::{TaskCounts, TaskEvent},
         rows::{Key, METHOD, Order, Row, TABLE},
         status::statuses_of,
+        stored::{FoundTask, Listed, Position, ReadError, list},
     };
 }

@@ -1,17 +1,15 @@
 //! The method that `#[grain]` adds to a type with tasks. It takes alarms, outcomes, and the orders of operators.
 
-use std::any::Any;
-
 use millet_core::{BoxFuture, PlatformError};
 use millet_runtime::{Ctx, beside::AnyTurn};
 
 use super::{
-    book::Book,
+    counts::TaskEvent,
     field::{HasTasks, Tasks},
     kind::Delivery,
     link::Link,
     names::TaskId,
-    rows::{Cancel, Order, Part, TaskState},
+    rows::{Cancel, Head, Order, Part, TaskState},
     run::run,
     status::statuses_of,
 };
@@ -36,28 +34,18 @@ pub enum Served {
 /// # Errors
 /// The order is refused, and the text says why.
 pub fn serve<G: HasTasks>(grain: &mut G, ctx: &Ctx<G>, order: &str) -> Result<Served, String> {
-    grain.tasks().serve(AnyTurn::of(ctx), order, book_of::<G>, &|run| ctx.spawn(run, |_, _, ()| ()))
+    let turn = grain.tasks().counted_turn(ctx);
+    grain.tasks().serve(turn, order, &|run| ctx.spawn(run, |_, _, ()| ()))
 }
 
-fn book_of<G: HasTasks>(grain: &mut dyn Any) -> &mut Book {
-    &mut grain.downcast_mut::<G>().expect("a run's turns are those of its own grain").tasks().book
-}
-
-type BookOf = fn(&mut dyn Any) -> &mut Book;
 type Spawn<'a> = &'a dyn Fn(BoxFuture<'static, ()>) -> bool;
 
 impl Tasks {
-    fn serve(
-        &mut self,
-        turn: AnyTurn<'_>,
-        order: &str,
-        book_of: BookOf,
-        spawn: Spawn<'_>,
-    ) -> Result<Served, String> {
+    fn serve(&mut self, turn: AnyTurn<'_>, order: &str, spawn: Spawn<'_>) -> Result<Served, String> {
         let order = serde_json::from_str(order).map_err(|e| format!("this is no order for tasks: {e}"))?;
         let only = match order {
             Order::Alarm { at_ms } => {
-                self.ring(turn, at_ms, book_of, spawn).map_err(|error| error.to_string())?;
+                self.ring(turn, at_ms, spawn).map_err(|error| error.to_string())?;
                 return Ok(Served::Answer(String::new()));
             }
             Order::Deliver(id) => return self.deliver(turn, id),
@@ -72,13 +60,7 @@ impl Tasks {
 
     /// Begins what is due, and sets the next alarm. A run stores nothing before this turn's commit, and checks again that
     /// its task is due. So it does no harm if this turn is rolled back.
-    fn ring(
-        &mut self,
-        turn: AnyTurn<'_>,
-        at_ms: u64,
-        book_of: BookOf,
-        spawn: Spawn<'_>,
-    ) -> Result<(), PlatformError> {
+    fn ring(&mut self, turn: AnyTurn<'_>, at_ms: u64, spawn: Spawn<'_>) -> Result<(), PlatformError> {
         let now_ms = turn.now_ms();
         self.book.note_alarm(at_ms);
         self.book.interrupt_cancelled();
@@ -99,7 +81,8 @@ impl Tasks {
                 self.book.edit(id).returned = Some(Ok("null".into()));
                 self.book.conclude(turn, id, true)?;
             } else {
-                let link = Link { beside: turn.beside(), book_of, id, cancelled: self.book.add_run(id) };
+                let (book_of, cancelled) = (self.book.book_of, self.book.add_run(id));
+                let link = Link { beside: turn.beside(), book_of, id, cancelled };
                 has_room &= spawn(Box::pin(run(link, kind, is_suspect)));
             }
         }
@@ -116,6 +99,7 @@ impl Tasks {
         let Some(kind) = self.kind(&head.kind) else {
             let due_ms = turn.now_ms() + OTHER_BUILD_MS;
             self.book.set_alarm(turn, due_ms).map_err(|error| error.to_string())?;
+            self.book.tally.add(TaskEvent::Stuck);
             let head = self.book.edit(id);
             let why = "this build lacks its function; deploy one that has it, or cancel the task with force";
             (head.due_ms, head.error) = (Some(due_ms), Some(why.into()));
@@ -129,20 +113,14 @@ impl Tasks {
             cancel: head.cancel,
             returned: head.returned.clone(),
         });
-        self.book.end(id);
+        self.book.end(turn, id);
         Ok(delivery.map_or(Served::Answer(String::new()), Served::Deliver))
     }
 
     fn retry(&mut self, turn: AnyTurn<'_>, id: TaskId, force: bool) -> Result<(), String> {
         let (now_ms, head) = (turn.now_ms(), self.book.find(id.into()).ok_or_else(|| no_task(id))?.1);
+        head.check(&Order::Retry { id, force }, now_ms)?;
         match head.state {
-            TaskState::Paused | TaskState::Stuck | TaskState::Retrying
-                if head.attempts.is_too_late(now_ms) && !force =>
-            {
-                return Err(format!(
-                    "the step of task {id} may have taken effect a day ago, and a retry could repeat that; check it, and use force"
-                ));
-            }
             TaskState::Paused | TaskState::Stuck | TaskState::Retrying => {
                 self.book.set_alarm(turn, now_ms).map_err(|error| error.to_string())?;
                 let head = self.book.edit(id);
@@ -155,28 +133,19 @@ impl Tasks {
             TaskState::Scheduled | TaskState::Running | TaskState::Sleeping | TaskState::Waiting => {
                 self.book.set_alarm(turn, now_ms).map_err(|error| error.to_string())?;
             }
-            TaskState::Done | TaskState::Failed | TaskState::Cancelled => {
-                return Err(format!("task {id} has ended; let its grain start another"));
-            }
+            TaskState::Done | TaskState::Failed | TaskState::Cancelled => {}
         }
         Ok(())
     }
 
     fn cancel_for_operator(&mut self, turn: AnyTurn<'_>, id: TaskId, force: bool) -> Result<(), String> {
         let head = self.book.find(id.into()).ok_or_else(|| no_task(id))?.1;
-        if head.state.has_ended() {
-            return Err(format!("task {id} has ended"));
-        }
+        head.check(&Order::Cancel { id, force }, turn.now_ms())?;
         if !force {
-            return match self
+            return self
                 .cancel_as(turn, id.into(), Cancel::Cancelled)
-                .map_err(|error| error.to_string())?
-            {
-                true => Ok(()),
-                false => Err(format!(
-                    "task {id} has passed a step with `no_return`; retry it, or cancel it with force"
-                )),
-            };
+                .map(drop)
+                .map_err(|error| error.to_string());
         }
         let receives = self.kind(&head.kind).is_some_and(|kind| kind.receives(true));
         // The alarm stops its run.
@@ -184,6 +153,32 @@ impl Tasks {
         let head = self.book.edit(id);
         (head.cancel, head.returned) = (head.cancel.or(Some(Cancel::Cancelled)), None);
         self.book.conclude(turn, id, receives).map_err(|error| error.to_string())
+    }
+}
+
+impl Head {
+    /// Refuses an operator's order that does not fit this task. A dry run asks this too.
+    pub(super) fn check(&self, order: &Order, now_ms: u64) -> Result<(), String> {
+        let is_halted = matches!(self.state, TaskState::Paused | TaskState::Stuck | TaskState::Retrying);
+        match *order {
+            Order::Retry { id, .. } if self.state.has_ended() => {
+                Err(format!("task {id} has ended; let its grain start another"))
+            }
+            Order::Retry { id, force: false } if is_halted && self.attempts.is_too_late(now_ms) => {
+                Err(format!(
+                    "the step of task {id} may have taken effect a day ago, and a retry could repeat that; check it, and use force"
+                ))
+            }
+            Order::Cancel { id, .. } if self.state.has_ended() => Err(format!("task {id} has ended")),
+            Order::Cancel { id, force: false } if self.refuses_cancel => Err(format!(
+                "task {id} has passed a step with `no_return`; retry it, or cancel it with force"
+            )),
+            Order::Retry { .. }
+            | Order::Cancel { .. }
+            | Order::Alarm { .. }
+            | Order::Deliver(_)
+            | Order::List => Ok(()),
+        }
     }
 }
 

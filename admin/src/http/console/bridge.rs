@@ -20,8 +20,9 @@ pub(super) const PREFIX: &str = "/console/api/";
 const RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The methods that the page uses. A browser reaches no other.
-const NAMES: [&str; 27] = [
+const NAMES: [&str; 31] = [
     "CallGrain",
+    "CancelTask",
     "DiffPast",
     "DrainNode",
     "GetActivity",
@@ -44,9 +45,12 @@ const NAMES: [&str; 27] = [
     "ListShards",
     "ListStored",
     "ListTables",
+    "ListTasks",
     "RetryMessages",
+    "RetryTask",
     "SearchGrains",
     "ShowInbox",
+    "ShowTask",
     "UndrainNode",
 ];
 

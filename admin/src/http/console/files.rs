@@ -28,6 +28,7 @@ const FILES: &[(&str, &str)] = files![
     "views/nodes.js",
     "views/players.js",
     "views/ring.js",
+    "views/tasks.js",
 ];
 
 /// A file's content type and text.

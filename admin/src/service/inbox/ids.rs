@@ -25,7 +25,7 @@ pub(super) fn parse_id(text: &str) -> Result<MessageId, Status> {
 }
 
 /// The key is in hexadecimal, so that a shell takes every token as it is.
-pub(super) fn token(GrainId { ty, key }: &GrainId) -> String {
+pub(in crate::service) fn token(GrainId { ty, key }: &GrainId) -> String {
     match key {
         Key::Text(text) => text.bytes().fold(format!("{ty}/x"), |token, byte| token + &format!("{byte:02x}")),
         number => format!("{ty}/{number}"),
@@ -33,7 +33,7 @@ pub(super) fn token(GrainId { ty, key }: &GrainId) -> String {
 }
 
 /// `None` for the empty token.
-pub(super) fn parse_token(token: &str) -> Result<Option<GrainId>, Status> {
+pub(in crate::service) fn parse_token(token: &str) -> Result<Option<GrainId>, Status> {
     let text = |hex: &str| {
         let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
         Key::text(String::from_utf8(bytes.collect::<Option<_>>()?).ok()?.as_str()).ok()

@@ -1,6 +1,6 @@
 //! `InboxService`: the stored messages of sends. `reads` go to the store, and `orders` to the receivers.
 
-mod ids;
+pub(super) mod ids;
 mod orders;
 mod reads;
 
@@ -86,6 +86,6 @@ impl InboxService for Service {
     }
 }
 
-fn store(admin: &Admin) -> Result<Arc<dyn StateStore>, Status> {
+pub(super) fn store(admin: &Admin) -> Result<Arc<dyn StateStore>, Status> {
     admin.runtime()?.commits().store().cloned().map_err(Status::failed_precondition)
 }

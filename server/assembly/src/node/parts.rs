@@ -92,6 +92,7 @@ impl Parts {
             entropy: world.entropy.clone(),
         };
         let builder = RuntimeBuilder::new(deps).store(DEFAULT, stores.store.clone());
+        let builder = builder.resource(millet_system_grains::tasks::operate::TaskCounts::default());
         let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
         let mut routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
         let (called, views) = (hosting.known(), hosting.views(&interfaces)?);

@@ -128,9 +128,7 @@ impl<S: millet_core::Service> WatchedTask<'_, S> {
             (self.cluster.first_running().runtime().detached(), (self.grain.clone(), MethodId::of(METHOD)));
         match node.call(to, order(id).arguments(), Default::default(), limits::DEFAULT_DEADLINE).await {
             Ok(_) => Ok(()),
-            Err(CallError::App(AppError::Encoded(why))) => {
-                Err(millet_codec::calls::decode_named(&why, METHOD).unwrap_or_else(|error| error.to_string()))
-            }
+            Err(CallError::App(AppError::Encoded(why))) => Err(Order::refusal(&why)),
             Err(error) => Err(error.to_string()),
         }
     }
