@@ -167,7 +167,7 @@ pub fn run(words: &[&str]) -> Result<Value> {
     with_node(builder, move |node| async move {
         let mut watch = Watch { witness: &witness, count, told: Instant::now(), most_mib: 0 };
         let begun = Instant::now();
-        tokio::try_join!(start(&node, &witness, count, grains), watch.until_asleep())?;
+        tokio::try_join!(start(&node, &witness, count, grains), watch.until_settled())?;
         let (asleep, asleep_after, asleep_mib) = (witness.totals(), begun.elapsed(), resident_mib()?);
         let before_due = watch.until_due().await?;
         let end = watch.until_ended().await?;
@@ -188,7 +188,7 @@ pub fn run(words: &[&str]) -> Result<Value> {
 async fn start(node: &Node, witness: &Witness, count: u64, grains: u64) -> Result<()> {
     let start = |key: u64| async move {
         while witness.totals().active > ACTIVE {
-            tokio::time::sleep(POLL).await; // tidy: sleep: paces the load
+            tokio::time::sleep(POLL).await; // tidy: sleep: paces the starts
         }
         let numbers = (key..count).step_by(grains as usize).collect();
         // On a busy machine the starts wait for longer than the default deadline.
@@ -225,7 +225,7 @@ impl Watch<'_> {
         Ok(totals)
     }
 
-    async fn until_asleep(&mut self) -> Result<()> {
+    async fn until_settled(&mut self) -> Result<()> {
         let mut since = Instant::now();
         let mut activated = 0;
         loop {

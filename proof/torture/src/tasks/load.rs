@@ -7,7 +7,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use millet::{CallError, client::Client, core::Method, prelude::Key};
 use parking_lot::Mutex;
 use tokio::{
-    sync::watch,
+    sync::{Semaphore, watch},
     time::{Instant, sleep, timeout},
 };
 
@@ -30,7 +30,11 @@ const READERS: usize = 32;
 /// If the witness hears nothing for so long, the tasks that have not ended are lost. A step pauses for up to a minute.
 const SILENCE: Duration = Duration::from_secs(75);
 
+/// Tasks under way at a time. So a slow machine gets less work, and its calls do not time out.
+const PLACES: usize = 20;
+
 pub(super) struct Load {
+    places: Semaphore,
     ways: Vec<Client>,
     seed: u64,
     count: u64,
@@ -41,6 +45,7 @@ pub(super) struct Load {
 impl Load {
     pub fn new(apis: &[String], dir: &Path, seed: u64, count: u64) -> Result<Self> {
         Ok(Self {
+            places: Semaphore::new(PLACES),
             ways: apis.iter().map(|api| Client::connect([api])).collect::<Result<_, _>>()?,
             seed,
             count,
@@ -77,8 +82,19 @@ impl Load {
         }
     }
 
-    /// Starts a task, and signals or cancels it if that is its plan.
+    /// Runs a task when a place is free. A lost task gives its place up, so that the run comes to its verdict.
     pub async fn attend(&self, number: u64) -> Result<()> {
+        let place = self.places.acquire().await?;
+        let end = async {
+            drop(timeout(SILENCE, self.books.subscribe().wait_for(|books| books.has_ended(number))).await);
+            drop(place);
+            Ok(())
+        };
+        tokio::try_join!(self.start(number), end).map(drop)
+    }
+
+    /// Starts a task, and signals or cancels it if that is its plan.
+    async fn start(&self, number: u64) -> Result<()> {
         let plan = self.plan(number);
         let id = self.call::<order::Start>(number, || order::StartArgs { id: number, plan }).await?.0;
         self.books.send_modify(|books| books.figures.started += 1);

@@ -14,13 +14,13 @@ use std::{fs, ops::Range, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use books::{Books, Check, Figures};
-use futures::{StreamExt, TryStreamExt, channel::mpsc};
+use futures::{StreamExt, TryStreamExt, stream};
 pub use grains::install;
 use load::Load;
 use millet::config::DatabaseUrl;
 use millet_test_postgres::Server;
 use plan::STEPS;
-use tokio::time::timeout;
+use tokio::{sync::mpsc, time::timeout};
 use tracing::info;
 
 use crate::{
@@ -34,7 +34,7 @@ use crate::{
 const MEMBER_EVERY: u64 = 5;
 /// A wave of so many tasks has each kind.
 const SMALLEST_WAVE: u64 = 10;
-/// How long a wave waits for earlier ones, and its fault for a step to hit, on a busy machine.
+/// How long a fault waits for a step to hit, on a busy machine.
 const AIM_LIMIT: Duration = Duration::from_secs(30);
 
 /// What a run is told.
@@ -97,7 +97,8 @@ pub async fn run(options: Options) -> Result<i32> {
     let equipment = Equipment::none(schema.as_ref().map(|schema| schema.url.clone()));
     let cluster = Cluster::new(&dir, equipment, Hosts::Tasks { is_new: false }).await?;
     let load = Load::new(&cluster.apis, &dir, seed, options.count)?;
-    let (starts, numbers) = mpsc::unbounded();
+    let (starts, mut numbers) = mpsc::channel(options.count as usize);
+    let numbers = stream::poll_fn(|cx| numbers.poll_recv(cx));
     let trial = Trial { options: &options, cluster: &cluster, load: &load, starts };
     let ran = tokio::select! {
         ran = trial.run() => ran,
@@ -135,7 +136,7 @@ struct Trial<'a> {
     cluster: &'a Cluster,
     load: &'a Load,
     /// Takes each task's number once.
-    starts: mpsc::UnboundedSender<u64>,
+    starts: mpsc::Sender<u64>,
 }
 
 impl Trial<'_> {
@@ -195,12 +196,8 @@ impl Trial<'_> {
     async fn aim(&self, wave: u64, workers: &[usize]) -> Result<usize> {
         self.check_nodes()?;
         let (tasks, mut books) = (self.options.wave(wave), self.load.books.subscribe());
-        // Only two earlier waves may be under way, so that a slow machine is not buried.
-        let enough = self.options.wave(wave.saturating_sub(2)).start;
-        let has_room = |books: &Books| books.figures.started >= tasks.start && books.figures.ended >= enough;
-        // Lost tasks never end, and the run must still come to its verdict.
-        drop(timeout(AIM_LIMIT, books.wait_for(has_room)).await);
-        tasks.into_iter().try_for_each(|number| self.starts.unbounded_send(number))?;
+        books.wait_for(|books| books.figures.started >= tasks.start).await.map(drop)?;
+        tasks.into_iter().try_for_each(|number| self.starts.try_send(number))?;
         let step = (wave % u64::from(STEPS)) as u8;
         let in_turn = || workers.iter().cycle().skip(wave as usize).take(workers.len()).copied();
         let busy = |books: &Books| in_turn().find(|i| books.under_way_on(&name(*i)).any(|at| at == step));
