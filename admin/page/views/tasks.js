@@ -63,7 +63,7 @@ export function taskList(filter) {
 export function task({ type = "", key = "", id = "" }) {
   const name = { grain: { type, key }, id };
   return [
-    heading("Task", ["A task of ", grainLink(name.grain)]),
+    heading("Task", [`Task ${id} of `, grainLink(name.grain)]),
     panel(3000, async () => {
       const { task } = await ask("ShowTask", { task: name });
       return task && details(task);
@@ -82,7 +82,6 @@ function details(task) {
     Step: task.step,
     Attempts: attempts(task),
     Due: time(task.dueMs),
-    Id: task.id,
   });
   const value = (/** @type {string} */ title, /** @type {string} */ text) =>
     text && h("div", { class: "state", "data-key": title }, h("h3", {}, title), h("div", {}, json(text)));

@@ -95,6 +95,7 @@ impl Quest {
     async fn escort(task: &mut Task, text: String) -> TaskResult<()> {
         let hire = task.step("hire", async |step| step.progress(&text).await);
         hire.undo(async |_, ()| Ok(())).await?;
+        // tidy: sleep: a stored sleep of the task.
         task.sleep("rest", Duration::ZERO).await;
         task.step("travel", async |_| Err(StepError::unknown(&text))).tries(1).await
     }

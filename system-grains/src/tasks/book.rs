@@ -9,6 +9,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use futures::FutureExt as _;
 use millet_codec::stream::News;
 use millet_core::{PlatformError, sabotage, store::MessageId};
 use millet_runtime::{Table, beside::AnyTurn};
@@ -144,12 +145,24 @@ impl Book {
         grain.last_id = (grain.last_id + 1).max(now_ms * 1000);
         let id = TaskId(grain.last_id);
         self.set_of_grain(grain);
-        self.tally.add_if_stored(turn, self.book_of, id, TaskEvent::Started);
+        self.count_if_stored(turn, id, TaskEvent::Started);
         id
     }
 
-    pub(super) fn last_id(&self) -> TaskId {
-        TaskId(self.of_grain().last_id)
+    /// Counts a task's start or end if this turn's commit stores it.
+    fn count_if_stored(&mut self, turn: AnyTurn<'_>, id: TaskId, event: TaskEvent) {
+        let book_of = self.book_of;
+        if self.tally.note(id, event) {
+            // The first poll queues the turn, and nobody needs its end.
+            let _queued = turn.beside().turn(move |grain, _| book_of(grain).settle_counts()).now_or_never();
+        }
+    }
+
+    fn settle_counts(&mut self) {
+        let mut tally = std::mem::replace(&mut self.tally, Tally::NONE);
+        let has_ended = |id: TaskId| self.find(id.into()).map(|(_, head)| head.state.has_ended());
+        tally.settle(TaskId(self.of_grain().last_id), &has_ended);
+        self.tally = tally;
     }
 
     /// Makes sure that an alarm rings by this time.
@@ -217,7 +230,7 @@ impl Book {
         };
         head.settle(state);
         head.bytes = progress_bytes + head.returned.iter().flatten().map(String::len).sum::<usize>();
-        self.tally.add_if_stored(turn, self.book_of, id, event);
+        self.count_if_stored(turn, id, event);
         self.forget_ended(id);
     }
 

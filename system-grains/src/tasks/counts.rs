@@ -11,15 +11,11 @@ use std::{
     },
 };
 
-use futures::FutureExt as _;
 use millet_core::GrainType;
 use millet_runtime::beside::AnyTurn;
 use parking_lot::Mutex;
 
-use super::{
-    book::{Book, BookOf},
-    names::TaskId,
-};
+use super::names::TaskId;
 
 /// What is counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,30 +72,26 @@ impl Tally {
         }
     }
 
-    /// Counts a task's start or end if this turn's commit stores it.
-    pub(super) fn add_if_stored(&mut self, turn: AnyTurn<'_>, book_of: BookOf, id: TaskId, event: TaskEvent) {
-        if self.counts.is_none() {
-            return;
+    /// Notes a task's start or end. Returns true if a turn has to be queued for [`settle`](Self::settle).
+    pub(super) fn note(&mut self, id: TaskId, event: TaskEvent) -> bool {
+        let is_first = self.noted.is_empty();
+        if self.counts.is_some() {
+            self.noted.insert((id, event == TaskEvent::Started), event);
         }
-        if self.noted.is_empty() {
-            // The first poll queues the turn, and nobody needs its end.
-            let _queued = turn.beside().turn(move |grain, _| book_of(grain).count_stored()).now_or_never();
-        }
-        self.noted.insert((id, event == TaskEvent::Started), event);
+        is_first && self.counts.is_some()
     }
-}
 
-impl Book {
-    fn count_stored(&mut self) {
-        let noted = std::mem::take(&mut self.tally.noted);
+    /// Counts what was noted, if the table shows it. `has_ended` gives `None` for a task that the table lacks.
+    pub(super) fn settle(&mut self, last_id: TaskId, has_ended: &dyn Fn(TaskId) -> Option<bool>) {
+        let noted = std::mem::take(&mut self.noted);
         for (&(id, is_start), &event) in &noted {
-            let is_stored = match self.find(id.into()) {
-                Some((_, head)) => is_start || head.state.has_ended(),
+            let is_stored = match has_ended(id) {
+                Some(has_ended) => is_start || has_ended,
                 // Its start was rolled back, unless it has ended and is forgotten already.
-                None => noted.contains_key(&(id, false)) && id <= self.last_id(),
+                None => noted.contains_key(&(id, false)) && id <= last_id,
             };
             if is_stored {
-                self.tally.add(event);
+                self.add(event);
             }
         }
     }
