@@ -15,7 +15,7 @@ use serde_json::json;
 use tonic::{Code, Status};
 
 use super::{
-    lines::{Grains, Lines, Part, Source, consume},
+    lines::{Grains, Lines, Part, Source, TASKS, consume},
     replace, work,
 };
 use crate::{
@@ -36,6 +36,8 @@ const SKIPPED: &str = "skipped reminders and messages may have run here: they ar
                        from this cluster; --rerun stores them";
 const HALF_BACK: &str = "newer states that the file lacks, such as a wallet's debt, stay and may not fit them; \
                          --replace leaves all of these, and --replace --rewind sets all of them back";
+const TASKS_BACK: &str = "warning: this sets stored tasks back, so steps that have finished since the export \
+    run again; a task whose alarm is gone waits until `milletctl task retry` or `task cancel`";
 const PAUSED: &str =
     "a part may be stored, and its reminders and messages may be paused: run the same command again";
 
@@ -56,10 +58,11 @@ pub struct Import {
     #[arg(long, value_name = "WHAT", requires_if("clear", "replace"))]
     missing: Option<Missing>,
     /// Shows the difference, and makes each grain what the file has, in one commit: what the file lacks is removed.
-    /// Reminders and messages stay as they are.
+    /// Reminders, messages and tasks stay as they are.
     #[arg(long, conflicts_with = "rerun")]
     replace: bool,
-    /// With --replace, also sets back audits, receipts and stored answers. With --overwrite, also lowers counters.
+    /// With --replace, also sets back audits, receipts and stored answers. With --overwrite, also lowers counters and
+    /// sets back tasks.
     #[arg(long, requires = "how")]
     rewind: bool,
     /// Also replaces states, tables and reminders that are stored with other values.
@@ -143,6 +146,7 @@ impl Import {
                 return Err(Trouble::new(Exit::Conflict, what, next));
             }
         }
+        self.guard_tasks(&sum.rewound)?;
         if !sum.rewound.is_empty() {
             let states = clean(&Vec::from_iter(sum.rewound.iter().cloned()).join(", "));
             tell(&format!("warning: this sets back what should never go back: {states}"));
@@ -197,6 +201,24 @@ impl Import {
             sum = pass(false).await?;
         }
         Ok(sum.answer(&self.file.display().to_string(), self.dry_run))
+    }
+
+    /// A finished step runs again only if the operator has asked for that (W11).
+    fn guard_tasks(&self, rewound: &BTreeSet<String>) -> Result<(), Trouble> {
+        let Some(ty) = rewound.iter().find_map(|state| state.strip_suffix(TASKS)?.strip_suffix(' ')) else {
+            return Ok(());
+        };
+        if !self.rewind {
+            let what =
+                format!("--overwrite would set tasks of {ty} back, and their finished steps would run again");
+            return Err(Trouble::new(
+                Exit::Conflict,
+                what,
+                "use --replace, which leaves tasks, or add --rewind",
+            ));
+        }
+        tell(TASKS_BACK);
+        Ok(())
     }
 
     /// `--missing` excuses only grains. A type without a line is a mistake.

@@ -17,6 +17,8 @@ use tonic::Status;
 
 use crate::text::{millis, size};
 
+/// The table of a grain's stored tasks.
+pub(super) const TASKS: &str = "millet.tasks";
 /// The first and the last line of an export. Other files need neither.
 pub(super) const BEGIN: &str = r#"{"export":"begin"}"#;
 pub(super) const END: &str = r#"{"export":"end"}"#;

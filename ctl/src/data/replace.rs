@@ -12,7 +12,7 @@ use tonic::Status;
 
 use super::{
     difference,
-    lines::{Grains, Lines, Part, Source, grain_of},
+    lines::{Grains, Lines, Part, Source, TASKS, grain_of},
 };
 use crate::{
     input::{self, shown},
@@ -44,6 +44,7 @@ pub(super) struct Replaced {
     has_hidden_grains: bool,
     has_system_grains: bool,
     has_work: bool,
+    has_tasks: bool,
 }
 
 pub(super) struct Pass {
@@ -98,6 +99,7 @@ impl Pass {
             self.sum.has_system_grains = true;
             return Ok(());
         }
+        self.sum.has_tasks |= line.contains(&format!(r#""table":"{TASKS}""#));
         let name = Some(GrainName { r#type: ty.clone(), key: key.clone() });
         let mut grain = match self.waiting.pop_if(|last| last.name == name) {
             Some(grain) => grain,
@@ -188,6 +190,7 @@ impl Replaced {
             ),
             (self.has_system_grains, "the file's grains of Millet's own types are left out"),
             (self.has_work, "the file's reminders and messages are left out; the cluster's stay"),
+            (self.has_tasks, "the file's stored tasks are left out; the cluster's stay"),
         ];
         let answer = Answer::value(value, text, self.names).rows(&self.shown);
         notes.into_iter().filter(|(applies, _)| *applies).fold(answer, |answer, (_, note)| answer.note(note))

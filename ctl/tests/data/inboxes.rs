@@ -58,7 +58,7 @@ impl Realm {
         self.run(&format!("grain call {typed} --endpoint {api}"), exit, says).await;
     }
 
-    async fn until_metric(&self, line: &str) {
+    pub(super) async fn until_metric(&self, line: &str) {
         let is_shown = async || {
             let admin = self.nodes[1].addresses().admin.expect("listens");
             let (mut stream, mut page) =

@@ -1,5 +1,6 @@
-//! Stored data: `milletctl data`, `store` and `inbox` on real nodes, and what programs do with the same grain.
+//! Stored data: `milletctl data`, `store`, `inbox` and `task` on real nodes, and what programs do with the same grain.
 
+mod caravan;
 mod changes;
 mod commands;
 mod copies;
@@ -14,4 +15,5 @@ mod renames;
 mod repair;
 mod restore;
 mod sends;
+mod tasks;
 mod unhosted;
