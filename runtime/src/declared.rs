@@ -107,9 +107,6 @@ impl Program {
         sample.create(ty, key, &mut |field| modes.push((field.slot().clone(), field.mode())))?;
         for ((store, slot), layout) in sample.slots.into_inner().into_iter().zip(sample.layouts.into_inner())
         {
-            if is_system(slot.name) {
-                continue;
-            }
             let name = if states.contains_key(slot.name) {
                 format!("{store}:{}", slot.name)
             } else {

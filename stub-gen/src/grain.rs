@@ -5,14 +5,18 @@
 //! `type Service`), `RankRef`, `RankMsg` and the module `rank` are generated beside it.
 
 use proc_macro2::{Span, TokenStream, TokenTree};
-use quote::{ToTokens as _, format_ident, quote};
+use quote::{format_ident, quote};
 use syn::{
-    Error, FnArg, Ident, ImplItem, ItemImpl, LitStr, Pat, ReturnType, Token, Type, parse::Parse,
+    Error, FnArg, Ident, ImplItem, ItemImpl, LitStr, ReturnType, Token, Type, parse::Parse,
     parse::ParseStream, spanned::Spanned as _,
 };
 
 use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method, Signature};
-use crate::{attributes, formerly, marks::Marks};
+use crate::{
+    attributes, formerly,
+    marks::Marks,
+    parameters::{argument, owned, takes_context},
+};
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -277,61 +281,6 @@ fn receiver(f: &syn::ImplItemFn, plain: &str) -> syn::Result<bool> {
     }
 }
 
-/// Whether the method takes `ctx: &Ctx<Self>`, which can only be its second parameter.
-pub(crate) fn takes_context(signature: &syn::Signature) -> syn::Result<bool> {
-    let mut is_taken = false;
-    for (at, input) in signature.inputs.iter().enumerate() {
-        let FnArg::Typed(input) = input else { continue };
-        let Type::Reference(reference) = &*input.ty else { continue };
-        if crate::spelling::last_name(&reference.elem) == "Ctx" {
-            if at != 1 || reference.mutability.is_some() {
-                let why = "write `ctx: &Ctx<Self>` as the second parameter, or leave it out";
-                return Err(Error::new_spanned(input, why));
-            }
-            is_taken = true;
-        }
-    }
-    Ok(is_taken)
-}
-
-pub(crate) fn argument(arg: &FnArg) -> syn::Result<(Ident, Type)> {
-    let FnArg::Typed(arg) = arg else {
-        return Err(Error::new(arg.span(), "only the first parameter can be the receiver"));
-    };
-    let Pat::Ident(pat) = &*arg.pat else {
-        let why = "give this argument a name: callers see it, and it is the name of its field on the wire";
-        return Err(Error::new(arg.pat.span(), why));
-    };
-    owned(&arg.ty)?;
-    Ok((pat.ident.clone(), (*arg.ty).clone()))
-}
-
-/// Arguments and results travel between nodes: no borrows, no `impl Trait`, no `Self`.
-fn owned(ty: &Type) -> syn::Result<()> {
-    match ty {
-        Type::Reference(r) => {
-            let why = "arguments and results travel between nodes and cannot be borrowed: use an owned type, such as String for &str";
-            Err(Error::new(r.span(), why))
-        }
-        Type::ImplTrait(t) => {
-            Err(Error::new(t.span(), "arguments and results travel between nodes: name a concrete type"))
-        }
-        _ if mentions_self(ty.to_token_stream()) => Err(Error::new(
-            ty.span(),
-            "this type is also named outside the impl block: write it out instead of `Self`",
-        )),
-        _ => Ok(()),
-    }
-}
-
-fn mentions_self(tokens: TokenStream) -> bool {
-    tokens.into_iter().any(|t| match t {
-        TokenTree::Ident(i) => i == "Self",
-        TokenTree::Group(g) => mentions_self(g.stream()),
-        TokenTree::Punct(_) | TokenTree::Literal(_) => false,
-    })
-}
-
 /// The two sides of a type that is written `Result<T, E>`. Any other type comes back whole: the compiler finds out
 /// whether it is a `Result`.
 fn output(ty: &Type) -> syn::Result<(Type, Option<Type>)> {
@@ -365,4 +314,31 @@ pub(crate) fn docs(attrs: &[syn::Attribute]) -> Vec<String> {
             _ => None,
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_misuse_of_a_task_names_its_fix() {
+        for (item, says) in [
+            ("#[task] async fn go() {}", "write `async fn go(task: &mut Task"),
+            ("#[task] async fn go(task: &Task) {}", "write `async fn go(task: &mut Task"),
+            ("#[task(then = end)] async fn go(&mut self, task: &mut Task) {}", "without `self`"),
+            ("#[task] async fn go(&mut self, task: &mut Task) {}", "without `self`"),
+            ("#[task] fn go(task: &mut Task) {}", "write `async fn go`"),
+            ("#[task(later)] async fn go(task: &mut Task) {}", "write #[task] or"),
+            ("#[task(timed)] async fn go(&self) {}", "(&mut self, …)"),
+            ("#[task] #[transaction] async fn go(task: &mut Task) {}", "that a step calls"),
+            ("#[task] async fn go(task: &mut Task, text: &str) {}", "use an owned type"),
+            (
+                "#[task] async fn a(t: &mut Task) {} #[task] #[formerly(a)] async fn b(t: &mut Task) {}",
+                "rename one",
+            ),
+        ] {
+            let block = format!("impl Shop {{ {item} }}");
+            let code = crate::grain::try_expand(quote::quote!(name = "Shop"), block.parse().unwrap());
+            let error = code.expect_err(item).to_string();
+            assert!(error.contains(says), "{item}: {error}");
+        }
+    }
 }

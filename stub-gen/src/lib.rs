@@ -18,6 +18,7 @@ pub mod gdscript;
 pub mod grain;
 pub mod ir;
 mod marks;
+mod parameters;
 #[cfg(feature = "proto")]
 pub mod proto;
 mod recursion;

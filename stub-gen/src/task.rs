@@ -118,7 +118,7 @@ impl Task {
             return Err(Error::new_spanned(mark, why));
         }
         let first_argument = 1 + usize::from(matches!(role, Role::Timed { takes_context: true }));
-        let arguments = sig.inputs.iter().skip(first_argument).map(crate::grain::argument);
+        let arguments = sig.inputs.iter().skip(first_argument).map(crate::parameters::argument);
         let arguments = arguments.collect::<syn::Result<Vec<_>>>()?;
         let names = formerly::read(sig, &arguments)?;
         let name = formerly::of_method(&function.attrs)?.unwrap_or_else(|| name.unraw().to_string());
@@ -242,7 +242,7 @@ fn role(f: &ImplItemFn) -> syn::Result<Role> {
         (true, Some(receiver))
             if then.is_none() && receiver.reference.is_some() && receiver.mutability.is_some() =>
         {
-            Ok(Role::Timed { takes_context: crate::grain::takes_context(&f.sig)? })
+            Ok(Role::Timed { takes_context: crate::parameters::takes_context(&f.sig)? })
         }
         (true, _) => {
             Err(Error::new(name.span(), format!("write `#[task(timed)] async fn {name}(&mut self, …)`")))
@@ -253,33 +253,6 @@ fn role(f: &ImplItemFn) -> syn::Result<Role> {
                 "a task runs beside its grain's turns, without `self`: write `async fn {name}(task: &mut Task, …)`"
             );
             Err(Error::new(name.span(), why))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn every_misuse_of_a_task_names_its_fix() {
-        for (item, says) in [
-            ("#[task] async fn go() {}", "write `async fn go(task: &mut Task"),
-            ("#[task] async fn go(task: &Task) {}", "write `async fn go(task: &mut Task"),
-            ("#[task(then = end)] async fn go(&mut self, task: &mut Task) {}", "without `self`"),
-            ("#[task] async fn go(&mut self, task: &mut Task) {}", "without `self`"),
-            ("#[task] fn go(task: &mut Task) {}", "write `async fn go`"),
-            ("#[task(later)] async fn go(task: &mut Task) {}", "write #[task] or"),
-            ("#[task(timed)] async fn go(&self) {}", "(&mut self, …)"),
-            ("#[task] #[transaction] async fn go(task: &mut Task) {}", "that a step calls"),
-            ("#[task] async fn go(task: &mut Task, text: &str) {}", "use an owned type"),
-            (
-                "#[task] async fn a(t: &mut Task) {} #[task] #[formerly(a)] async fn b(t: &mut Task) {}",
-                "rename one",
-            ),
-        ] {
-            let block = format!("impl Shop {{ {item} }}");
-            let code = crate::grain::try_expand(quote::quote!(name = "Shop"), block.parse().unwrap());
-            let error = code.expect_err(item).to_string();
-            assert!(error.contains(says), "{item}: {error}");
         }
     }
 }

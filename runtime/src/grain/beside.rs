@@ -123,19 +123,23 @@ impl Beside {
         &self,
         work: impl FnOnce(&mut dyn Any, AnyTurn<'_>) -> R + Send + 'static,
     ) -> Option<R> {
-        let (done, stored) = oneshot::channel();
+        let (done, ended) = oneshot::channel();
         let work: Work = Box::new(move |grain, ctx| {
             let result = work(grain, AnyTurn(ctx));
-            // A continuation starts only after the commits of earlier turns, and not at all if one of them fails.
-            let answer: Work = Box::new(move |_, _| {
-                let _work_has_ended = done.send(result);
+            // The next turn starts when this one's commit is stored, or on a hot grain when it is staged.
+            let answer: Work = Box::new(move |_, ctx| {
+                let _work_has_ended = done.send((result, ctx.act.commits().map(|commits| commits.stored())));
                 nothing()
             });
             ctx.act.push_system(System::Continue(answer, None));
             nothing()
         });
         self.act.upgrade()?.push_system(System::Continue(work, None));
-        stored.await.ok()
+        let (result, commits) = ended.await.ok()?;
+        if let Some(stored) = commits {
+            stored.await.ok()?;
+        }
+        self.act.upgrade()?.may_leave(BootTime::NEVER).await.then_some(result)
     }
 
     /// Begins an attempt of the work with this id. `None` if the activation has ended.

@@ -11,7 +11,10 @@ use super::{
 };
 use crate::{
     Ctx, Grain, Reply,
-    activation::{any_ctx::AnyCtx, any_grain::AnyGrain},
+    activation::{
+        any_ctx::{AnyCtx, Note},
+        any_grain::AnyGrain,
+    },
     calling::erased::{AnyValue, HasTable as _, take},
 };
 
@@ -87,6 +90,8 @@ impl<G: Grain> Ctx<G> {
         };
         let second: SecondTurn = Box::new(move |g, ctx, result, any| {
             Box::pin(async move {
+                // The first turn is stored, so no error may say that the call did not run (R13).
+                ctx.note(Note::Acted);
                 let answer = then(&mut *g, ctx, result).await;
                 end(downcast(g), Ctx::of(ctx), Reply { any, method: PhantomData }, answer).await;
             })

@@ -57,7 +57,7 @@ build!(with_another_result, travel(task, _coins: u64) {
 });
 
 /// A cluster whose trip sleeps after its first step.
-async fn asleep() -> (Cluster, Outside) {
+async fn after_the_first_step() -> (Cluster, Outside) {
     let outside = Outside::default();
     let cluster = Cluster::start(1, first::grains(&outside)).await.unwrap();
     cluster.get::<first::Trip>(1).begin().await.unwrap();
@@ -75,7 +75,7 @@ fn trip(cluster: &Cluster) -> watched::WatchedTask<'_, first::TripService> {
 
 #[tokio::test(start_paused = true)]
 async fn a_build_may_add_a_step_before_stored_ones() {
-    let (mut cluster, outside) = asleep().await;
+    let (mut cluster, outside) = after_the_first_step().await;
     deploy(&mut cluster, with_a_new_step::grains(&outside)).await;
     assert_eq!(trip(&cluster).finish().await.state, TaskState::Done);
     assert_eq!(outside.attempts(), ["book", "insure", "fly"]);
@@ -83,7 +83,7 @@ async fn a_build_may_add_a_step_before_stored_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn w11_a_build_that_cannot_go_on_leaves_the_task_waiting_and_says_so() {
-    let (mut cluster, outside) = asleep().await;
+    let (mut cluster, outside) = after_the_first_step().await;
     let is_stuck = async |cluster: &Cluster, says| {
         pass(70 * SECOND).await;
         let stuck = trip(cluster).finish().await;
@@ -104,7 +104,7 @@ async fn w11_a_build_that_cannot_go_on_leaves_the_task_waiting_and_says_so() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancel_skips_no_compensation_that_lies_behind_a_new_step() {
-    let (mut cluster, outside) = asleep().await;
+    let (mut cluster, outside) = after_the_first_step().await;
     deploy(&mut cluster, with_a_new_step::grains(&outside)).await;
     trip(&cluster).cancel(false).await.unwrap();
     assert_says(trip(&cluster).finish().await.error, "does not reach the compensation of step");

@@ -1,6 +1,6 @@
 //! Tasks through crashes, deploys and outages.
 
-use millet::{tasks::*, testing::*};
+use millet::{all::*, tasks::*, testing::*};
 
 use super::shop::*;
 
@@ -109,4 +109,40 @@ async fn t16_a_callee_without_a_host_uses_no_try() {
     assert!(matches!(status.state, TaskState::Retrying | TaskState::Running), "{status:?}");
     cluster.add_with(|node| node.grain::<Account>()).await.unwrap();
     assert_eq!(task(&cluster).skip_sleeps().await.steps[0].attempts, 1);
+}
+
+#[derive(Grain)]
+#[grain(options = GrainOptions::default().hot())]
+pub struct Busy {
+    #[tasks]
+    tasks: Tasks,
+}
+
+#[millet::grain(name = "test.Busy", key = int)]
+impl Busy {
+    #[task]
+    async fn work(task: &mut Task) -> TaskResult<()> {
+        task.step("first", async |step| Outside::ask(&step, "first").await).await?;
+        task.step("second", async |step| Outside::ask(&step, "second").await).await
+    }
+
+    async fn begin(&mut self, ctx: &Ctx<Self>) -> Result<TaskId, PlatformError> {
+        self.tasks.start(ctx, "work", Self::work())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w7_a_task_of_a_hot_grain_waits_for_the_commit_of_its_step() {
+    let outside = Outside::default();
+    let own = outside.clone();
+    let cluster = Cluster::start(1, move |node| node.resource(own.clone()).grain::<Busy>()).await.unwrap();
+    outside.slow("first", 2 * SECOND);
+    cluster.get::<Busy>(1).begin().await.unwrap();
+    pass(SECOND).await;
+    let trap = cluster.inject(Writes::of::<Busy>(1), StoreFault::Hold);
+    trap.hit().await;
+    pass(SECOND).await;
+    assert_eq!(outside.attempts(), ["first"]);
+    trap.release().await;
+    assert_eq!(cluster.task::<Busy>(1, "work").finish().await.state, TaskState::Done);
 }

@@ -85,7 +85,8 @@ fn habits(source: &Source, found: &mut Vec<Finding>) {
         return;
     }
     for (line, code) in source.test_code() {
-        let sleeps = code.contains("sleep(")
+        // The sleep of a stored task is the feature under test, and waits for no thread.
+        let sleeps = code.replace("task.sleep(", "").contains("sleep(")
             && !code.trim_start().starts_with("fn ")
             && !source.is_waived(line, "sleep");
         if sleeps {
@@ -165,6 +166,7 @@ mod tests {
             )
             .is_empty()
         );
+        assert!(says("runtime/tests/a.rs", "//! Doc.\ntask.sleep(name, d).await;\n").is_empty());
         assert!(says("testkit/tests/a.rs", "//! Doc.\nsleep(d).await;\n").is_empty());
         assert!(says("runtime/src/a.rs", "//! Doc.\nasync fn f() { sleep(d).await; }\n").is_empty());
     }

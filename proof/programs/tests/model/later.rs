@@ -32,15 +32,6 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// A known defect, which breaks R13: a second turn that passes on an error such as `Overloaded` tells its caller "did not
-    /// run", although its first turn is stored. Without this exception, seed 5 shows it.
-    pub(super) fn second_turn_has_passed_on(&self, first_turns: &[TurnId]) -> bool {
-        self.history.turns.iter().any(|turn| {
-            let first = self.history.acts[turn.cause].turn.filter(|first| first_turns.contains(first));
-            first.is_some() && matches!((turn.via, &turn.end), (Via::LaterMs(_), End::PlatformError(_)))
-        })
-    }
-
     /// A migration ends the activation, and so its waits (W2).
     pub(super) fn moves_a_grain_that_waits(&self) -> bool {
         let history = self.history;

@@ -81,7 +81,6 @@ impl Model<'_> {
                         "its caller heard an Err that keeps changes",
                     )?;
                 }
-                Some(Err(CallError::Platform(_))) if self.second_turn_has_passed_on(&tries) => {}
                 Some(Err(CallError::Platform(error))) if error.ran() == Ran::No => {
                     if let Some(&turn) =
                         tries.last().filter(|turn| history.in_transaction(**turn) || self.has_added(**turn))

@@ -11,7 +11,10 @@ use millet_runtime::{
     GrainOptions, RuntimeBuilder,
     declared::{Declared, Program},
 };
-use millet_system_grains::{tasks::operate::METHOD as TASKS_METHOD, topics::Registry};
+use millet_system_grains::{
+    tasks::operate::{METHOD as TASKS_METHOD, TABLE as TASKS_TABLE},
+    topics::Registry,
+};
 
 use super::protobuf;
 
@@ -121,7 +124,7 @@ impl Build {
             routing: routing(ty.service.keys, ty.options.ownership),
             versions: ty.options.versions.clone().into_inner(),
             states_unknown: states.as_ref().err().cloned(),
-            states: states.unwrap_or_default(),
+            states: states.into_iter().flatten().filter(|(name, _)| name != TASKS_TABLE).collect(),
             protobuf: ty.service.descriptors.is_some(),
             methods,
             tasks: tasks.unwrap_or_default(),
