@@ -5,7 +5,7 @@ use millet::{tasks::*, testing::*};
 use super::shop::*;
 
 async fn finish_odd(cluster: &Cluster, how: &str) -> TaskStatus {
-    cluster.get::<Order>(1).start_odd(how.into(), how.into()).await.unwrap();
+    cluster.get::<Order>(1).start_odd(how.into(), how.into()).await.expect("starts");
     cluster.task::<Order>(1, how).finish().await
 }
 

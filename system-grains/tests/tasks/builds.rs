@@ -59,14 +59,14 @@ build!(with_another_result, travel(task, _coins: u64) {
 /// A cluster whose trip sleeps after its first step.
 async fn after_the_first_step() -> (Cluster, Outside) {
     let outside = Outside::default();
-    let cluster = Cluster::start(1, first::grains(&outside)).await.unwrap();
-    cluster.get::<first::Trip>(1).begin().await.unwrap();
+    let cluster = Cluster::start(1, first::grains(&outside)).await.expect("starts");
+    cluster.get::<first::Trip>(1).begin().await.expect("starts");
     pass(SECOND).await;
     (cluster, outside)
 }
 
 async fn deploy(cluster: &mut Cluster, build: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static) {
-    cluster.roll_out(build, &mut async |_: &Cluster| ()).await.unwrap();
+    cluster.roll_out(build, &mut async |_: &Cluster| ()).await.expect("rolls out");
 }
 
 fn trip(cluster: &Cluster) -> watched::WatchedTask<'_, first::TripService> {

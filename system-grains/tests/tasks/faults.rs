@@ -7,7 +7,7 @@ use super::shop::*;
 /// Starts the task on the last node, so that the others outlive it.
 async fn start_slow_step(cluster: &Cluster, outside: &Outside, seconds: u32) {
     outside.slow("once", seconds * SECOND);
-    cluster.node(1).get::<Order>(1).start_odd("order".into(), "once".into()).await.unwrap();
+    cluster.node(1).get::<Order>(1).start_odd("order".into(), "once".into()).await.expect("starts");
     outside.has_begun("once", 1).await;
     assert_eq!(cluster.node_of::<Order>(1).await, Some(1));
 }
@@ -26,8 +26,8 @@ async fn g15_a_task_goes_on_after_a_crash_without_a_call() {
 }
 
 async fn a_purchase_is_whole(trial: &Trial, approves: bool) {
-    trial.get::<Account>(BUYER).credit(100).await.unwrap();
-    let id = trial.get::<Order>(1).place(10).await.unwrap();
+    trial.get::<Account>(BUYER).credit(100).await.expect("stored");
+    let id = trial.get::<Order>(1).place(10).await.expect("starts");
     let run = async {
         task(trial).skip_sleeps().await;
         // An answer that is lost may still have signalled, and a second signal does no harm.

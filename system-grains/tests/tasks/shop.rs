@@ -248,8 +248,8 @@ pub fn grains(outside: &Outside) -> impl Fn(NodeBuilder) -> NodeBuilder + Clone 
 /// A cluster in which the buyer has 100 coins.
 pub async fn start(nodes: usize) -> (Cluster, Outside) {
     let outside = Outside::default();
-    let cluster = Cluster::start(nodes, grains(&outside)).await.unwrap();
-    cluster.get::<Account>(BUYER).credit(100).await.unwrap();
+    let cluster = Cluster::start(nodes, grains(&outside)).await.expect("starts");
+    cluster.get::<Account>(BUYER).credit(100).await.expect("stored");
     (cluster, outside)
 }
 

@@ -6,7 +6,7 @@ use super::shop::*;
 
 async fn buy_with_approval(cluster: &Cluster, outside: &Outside) {
     let order = cluster.get::<Order>(1);
-    let (id, began) = (order.place(10).await.unwrap(), cluster.now());
+    let (id, began) = (order.place(10).await.expect("starts"), cluster.now());
     let waiting = task(cluster).skip_sleeps().await;
     assert_eq!((waiting.state, waiting.step.as_deref()), (TaskState::Waiting, Some("approval")));
     let steps = Vec::from_iter(waiting.steps.iter().map(|step| (&*step.name, step.has_ended)));
@@ -14,7 +14,7 @@ async fn buy_with_approval(cluster: &Cluster, outside: &Outside) {
     assert!(cluster.now() >= began + DAY);
     assert_eq!(coins(cluster).await, [90, 10, 0]);
 
-    order.approve(id, true).await.unwrap();
+    order.approve(id, true).await.expect("it waits");
     let done = task(cluster).skip_sleeps().await;
     assert_eq!((done.state, done.result(), done.steps.len()), (TaskState::Done, Some(1010), 0));
     assert_eq!(outside.attempts(), ["hold", "ship", "settle"]);

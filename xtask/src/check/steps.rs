@@ -120,6 +120,11 @@ const CLIENTS: &[Step] = &[
         "cd benches/peers && sdk=../../sdk/typescript && $sdk/node_modules/.bin/eslint -c $sdk/eslint.config.js --max-warnings 0 edge restate",
     ),
     step("arena-lint", "samples/arena/page/lint"),
+    step(
+        "assistant-lint",
+        "cd samples/arena/page && sed '1,/<script/d; /<.script>/,$d' ../../assistant/page/index.html | \
+        ../../../sdk/typescript/node_modules/.bin/eslint --max-warnings 0 --global EventSource --stdin --stdin-filename assistant.js",
+    ),
     step("console-lint", "admin/page/lint"),
     step("desk-lint", "kit/page/lint"),
     step("sdk", "cd sdk/typescript && npm test"),
