@@ -55,6 +55,8 @@ pub(super) struct Failure {
     /// The worst that has happened to its calls.
     pub(super) fault: Fault,
     pub(super) is_final: bool,
+    /// The final error answers the request that all attempts have made.
+    pub(super) is_answer: bool,
     pub(super) may_have_run: bool,
     /// It has asked for its effect key, so it has probably made a request to the outside.
     pub(super) has_left_the_cluster: bool,
@@ -117,6 +119,12 @@ impl Attempts {
         Self { unsure_since_ms: self.unsure_since_ms.map(|_| now_ms), ..self }
     }
 
+    /// A step that is stored before it runs knows better whether an earlier attempt may have taken effect.
+    #[must_use]
+    pub(super) fn open_since(self, since_ms: Option<u64>) -> Self {
+        Self { unsure_since_ms: since_ms.map(|since_ms| self.unsure_since_ms.unwrap_or(since_ms)), ..self }
+    }
+
     pub(super) fn is_unsure(&self) -> bool {
         self.unsure_since_ms.is_some()
     }
@@ -151,7 +159,7 @@ impl Attempts {
         // Whatever error the step has made of a failed call, it is no answer.
         let is_final = failure.is_final && failure.fault == Fault::Own;
         if is_final {
-            self.unsure_since_ms = None;
+            self.unsure_since_ms.take_if(|_| failure.is_answer);
         } else if failure.may_have_run || failure.fault == Fault::Unclear {
             self.unsure_since_ms = self.unsure_since_ms.or(since_ms);
         }

@@ -103,7 +103,7 @@ impl Entry<'_> {
         let head = self.book.edit(self.id);
         (head.bytes, head.step_count) = (head.bytes + bytes, head.step_count + 1);
         let (number, attempts) = (head.step_count, head.attempts.count);
-        let row = StepRow { number, attempts, until_ms: None, has_undo, end: Some(end) };
+        let row = StepRow { number, attempts, has_undo, end: Some(end), ..StepRow::default() };
         self.book.rows.insert(part.named(self.id, &name), Row(Value::Step(row)));
         self.go_on()
     }
@@ -117,7 +117,11 @@ impl Entry<'_> {
         policy: Policy,
     ) -> Result<StepEnd, Stop> {
         self.book.tally.add(TaskEvent::AttemptFailed);
-        let verdict = self.book.edit(self.id).attempts.fail(failure, policy);
+        let head = self.book.edit(self.id);
+        let verdict = head.attempts.fail(failure, policy);
+        if !head.attempts.is_unsure() && !head.is_undoing {
+            self.book.rows.remove(&Part::Step.named(self.id, &name));
+        }
         self.obey(verdict, name, why)
     }
 
@@ -193,12 +197,23 @@ impl Entry<'_> {
         Err(self.suspend(if signal.is_some() { TaskState::Waiting } else { TaskState::Sleeping }, until_ms))
     }
 
-    /// From now on the task cannot be cancelled.
-    pub(super) fn refuse_cancel(&mut self) -> Result<(), Stop> {
-        if self.head().cancel.is_some() {
+    /// Stores what must be known before a step runs: that it may need its compensation, or that cancels are refused.
+    pub(super) fn announce(&mut self, name: &str, has_undo: bool, no_return: bool) -> Result<(), Stop> {
+        let (id, now_ms) = (self.id, self.turn.now_ms());
+        let open_since_ms = self.book.step(id, name).and_then(|row| row.open_since_ms);
+        // Only a further attempt of an open step can tell whether there is something to compensate.
+        if self.standing().is_cancelled && open_since_ms.is_none() {
             return Err(Stop::Unwind);
         }
-        self.book.edit(self.id).refuses_cancel = true;
+        self.book.check_room("a further step", 0).map_err(Stop::Stuck)?;
+        let head = self.book.edit(id);
+        head.refuses_cancel |= no_return && head.cancel.is_none();
+        if has_undo {
+            head.attempts = head.attempts.open_since(open_since_ms);
+            let (number, open_since_ms) = (head.step_count + 1, open_since_ms.or(Some(now_ms)));
+            let row = StepRow { number, has_undo, open_since_ms, ..StepRow::default() };
+            self.book.rows.insert(Part::Step.named(id, name), Row(Value::Step(row)));
+        }
         Ok(())
     }
 
@@ -224,27 +239,50 @@ impl Entry<'_> {
     }
 
     /// Notes how the function has ended, and concludes the task unless it has to compensate. `Ok` if it has to.
+    /// `reached` names the steps whose compensations the run has, or that have had them.
     pub(super) fn close(
         &mut self,
         returned: Option<Result<String, String>>,
-        has_undos: bool,
+        reached: &[String],
         receives: bool,
     ) -> Result<(), Stop> {
         let bytes = returned.iter().flatten().map(String::len).sum();
         if bytes > 0 && self.head().cancel.is_none() {
             self.book.check_room("its result", bytes).map_err(Stop::Stuck)?;
         }
-        let (is_cancelled, head) = (self.standing().is_cancelled, self.book.edit(self.id));
+        let Standing { is_cancelled, is_undoing, .. } = self.standing();
+        let must_undo = is_cancelled || is_undoing || !matches!(returned, Some(Ok(_)));
+        sabotage!(W9Undo, let must_undo = false);
+        if must_undo {
+            self.require_compensations(reached)?;
+        }
+        let head = self.book.edit(self.id);
         sabotage!(W9, head.cancel = None);
         if head.is_undoing {
             return Ok(());
         }
         head.returned = returned;
-        if has_undos && (is_cancelled || !matches!(head.returned, Some(Ok(_)))) {
+        if must_undo && !reached.is_empty() {
             head.is_undoing = true;
             return self.go_on();
         }
         Err(self.conclude(receives))
+    }
+
+    /// Stops the run if it would leave out a compensation.
+    fn require_compensations(&mut self, reached: &[String]) -> Result<(), Stop> {
+        let left_out =
+            self.book.steps(Part::Step, self.id).find(|(name, row)| row.has_undo && !reached.contains(name));
+        match left_out.map(|(name, row)| (name.clone(), row.end.is_some())) {
+            None => Ok(()),
+            Some((name, true)) => Err(Stop::Stuck(format!(
+                "this build does not reach the compensation of step {name:?}; deploy one that does, or cancel the task with force"
+            ))),
+            Some((name, false)) => Err(self.pause(format!(
+                "step {name:?} may have taken effect, but the function has dropped it or no longer reaches it; retry the task \
+                 with a build that awaits it"
+            ))),
+        }
     }
 
     pub(super) fn conclude(&mut self, receives: bool) -> Stop {

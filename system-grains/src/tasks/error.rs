@@ -18,18 +18,24 @@ pub type TaskResult<T> = Result<T, TaskError>;
 pub struct StepError {
     pub(super) why: String,
     pub(super) is_final: bool,
+    pub(super) is_answer: bool,
     pub(super) may_have_run: bool,
 }
 
 impl StepError {
     /// The step is tried again after a pause, while it has tries left.
     pub fn retry(why: impl fmt::Display) -> Self {
-        Self { why: shortened(why.to_string()), is_final: false, may_have_run: false }
+        Self { why: shortened(why.to_string()), is_final: false, is_answer: false, may_have_run: false }
     }
 
-    /// The step has had no effect, and is not tried again.
+    /// This attempt has had no effect, and the step is not tried again. An earlier attempt may still have had one.
     pub fn fatal(why: impl fmt::Display) -> Self {
         Self { is_final: true, ..Self::retry(why) }
+    }
+
+    /// As [`fatal`](Self::fatal), for the answer to the step's own request. So no earlier attempt has had an effect either.
+    pub fn refused(why: impl fmt::Display) -> Self {
+        Self { is_answer: true, ..Self::fatal(why) }
     }
 
     /// As [`retry`](Self::retry), for a request that may have taken effect, as after a time-out.
@@ -49,7 +55,7 @@ impl From<PlatformError> for StepError {
 impl<E: fmt::Debug> From<CallError<E>> for StepError {
     fn from(error: CallError<E>) -> Self {
         match error {
-            CallError::App(refusal) => Self::fatal(format_args!("refused: {refusal:?}")),
+            CallError::App(refusal) => Self::refused(format_args!("refused: {refusal:?}")),
             CallError::Platform(error) => error.into(),
         }
     }

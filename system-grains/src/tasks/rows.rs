@@ -192,6 +192,8 @@ pub(super) struct StepRow {
     /// Only a sleep or a wait has it.
     pub(super) until_ms: Option<u64>,
     pub(super) has_undo: bool,
+    /// A step with a compensation is stored before it runs, so that no build and no cancel can overlook it.
+    pub(super) open_since_ms: Option<u64>,
     pub(super) end: Option<StepEnd>,
 }
 

@@ -36,9 +36,7 @@ async fn finish(
     kind: Option<&'static Kind>,
     stopped: oneshot::Receiver<Stop>,
 ) -> Result<std::convert::Infallible, Stop> {
-    let stored = task.journal.steps.iter().filter(|(_, row)| row.has_undo);
-    let owed = Vec::from_iter(stored.map(|(name, _)| name.clone()));
-    let is_over = task.standing.is_cancelled && owed.is_empty() && !task.standing.attempts.is_unsure();
+    let is_over = task.standing.is_cancelled && task.journal.steps.values().all(|row| !row.has_undo);
     let returned = match is_over {
         true => None,
         false => match replay(task, kind, stopped).await {
@@ -48,17 +46,10 @@ async fn finish(
             Err(stop @ (Stop::Suspended | Stop::Stuck(_))) => return Err(stop),
         },
     };
-    let has_undos = !task.undos.is_empty() || !owed.is_empty();
-    sabotage!(W9Undo, let has_undos = false);
+    let reached =
+        Vec::from_iter(task.undos.iter().map(|(name, ..)| name).chain(&task.journal.undone).cloned());
     let receives = kind.is_none_or(|kind| kind.has_then);
-    task.turn(move |entry| entry.close(returned, has_undos, receives)).await?;
-
-    let known = Vec::from_iter(task.undos.iter().map(|(name, ..)| name).chain(&task.journal.undone));
-    if let Some(name) = owed.iter().find(|name| !known.contains(name)) {
-        return Err(Stop::Stuck(format!(
-            "this build does not reach the compensation of step {name:?}; deploy one that does, or cancel the task with force"
-        )));
-    }
+    task.turn(move |entry| entry.close(returned, &reached, receives)).await?;
     while let Some((name, terms, code)) = task.undos.pop() {
         if !task.journal.undone.contains(&name) {
             task.attempt((Part::Undo, &name), terms, code, false).await?;

@@ -50,7 +50,7 @@ pub struct StepStatus {
     pub name: String,
     /// Whether it is the compensation of the step with that name.
     pub is_undo: bool,
-    /// Only a sleep or a wait can be stored before it has ended.
+    /// A sleep, a wait, and a step with a compensation are stored before it has ended.
     pub has_ended: bool,
     /// 0 for a sleep or a wait.
     pub attempts: u32,

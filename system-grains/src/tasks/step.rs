@@ -161,8 +161,8 @@ impl Trial<'_> {
         });
         let ended = tokio::select! {
             biased;
-            ended = work => ended.unwrap_or_else(|panic| Err(StepError::unknown(panic_text(&*panic)))),
             () = self.link.cancelled.notified(), if self.is_interruptible => return Err(Stop::Unwind),
+            ended = work => ended.unwrap_or_else(|panic| Err(StepError::unknown(panic_text(&*panic)))),
             stop = self.watch() => return Err(stop),
             () = tokio::time::sleep(self.limit) => {
                 Err(StepError::unknown(format_args!("it took longer than {:?}; see `within`", self.limit)))
@@ -171,13 +171,19 @@ impl Trial<'_> {
         Ok(match ended {
             Ok(Ok(json)) => Tried::Value(json),
             Ok(Err(why)) => Tried::Unstorable(why),
-            Err(StepError { why, is_final, may_have_run }) => {
+            Err(StepError { why, is_final, is_answer, may_have_run }) => {
                 let (running, has_left_the_cluster) =
                     (attempt.running(), step.0.has_effect_key.load(Relaxed));
                 let may_have_run = may_have_run || running.has_effects();
                 Tried::Failed(
                     why,
-                    Failure { fault: running.fault(), is_final, may_have_run, has_left_the_cluster },
+                    Failure {
+                        fault: running.fault(),
+                        is_final,
+                        is_answer,
+                        may_have_run,
+                        has_left_the_cluster,
+                    },
                 )
             }
         })

@@ -334,13 +334,12 @@ impl Task {
         if let Some(end) = self.stored(name)? {
             return Ok(end);
         }
-        let Standing { attempts, is_cancelled, is_undoing } = self.standing;
-        // Only a further attempt can tell whether there is something to compensate.
-        if is_undoing || (is_cancelled && !(has_undo && attempts.is_unsure())) {
+        if self.standing.is_undoing || (self.standing.is_cancelled && !has_undo) {
             return Err(Stop::Unwind);
         }
-        if terms.no_return && !is_cancelled {
-            self.turn(|entry| entry.refuse_cancel()).await?;
+        if has_undo || terms.no_return {
+            let name = name.to_owned();
+            self.turn(move |entry| entry.announce(&name, has_undo, terms.no_return)).await?;
         }
         self.attempt((Part::Step, name), terms, code, has_undo).await
     }

@@ -73,3 +73,24 @@ async fn a_turn_whose_start_is_refused_stores_nothing() {
     assert_eq!(all, Vec::from_iter((0..1000).map(|n| format!("ring {n} in 1"))));
     assert_eq!(order.task_count().await, Ok(100));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_its_function_drops_does_not_lose_its_compensation() {
+    let (cluster, outside) = start(1).await;
+    outside.slow("hold", 5 * SECOND);
+    let paused = finish_odd(&cluster, "dropped").await;
+    assert_eq!(paused.state, TaskState::Paused);
+    assert_says(paused.error, "the function has dropped it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_step_begins_after_a_cancel_that_came_between_two() {
+    let (cluster, _) = start(1).await;
+    cluster.get::<Order>(1).start_odd("order".into(), "dawdles".into()).await.unwrap();
+    pass(SECOND).await;
+    assert_eq!(cluster.get::<Order>(1).cancel("order".into()).await, Ok(true));
+    assert_eq!(
+        (task(&cluster).finish().await.state, coins(&cluster).await),
+        (TaskState::Cancelled, [100, 0, 0])
+    );
+}

@@ -50,6 +50,10 @@ build!(with_a_new_step, travel(task, _coins: u64) {
     task.sleep("wait", DAY).await;
     ask(task, "fly").await.map(drop)
 });
+build!(without_its_step, travel(task, _coins: u64) {
+    task.sleep("wait", DAY).await;
+    Ok(())
+});
 build!(without_it, stay(_task, _coins: u64) { Ok(()) });
 build!(with_other_arguments, travel(_task, _coins: String) { Ok(()) });
 build!(with_another_result, travel(task, _coins: u64) {
@@ -112,6 +116,22 @@ async fn a_cancel_skips_no_compensation_that_lies_behind_a_new_step() {
     trip(&cluster).retry(false).await.ok();
     assert_eq!(trip(&cluster).finish().await.state, TaskState::Cancelled);
     assert_eq!(outside.attempts(), ["book", "undo"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_does_not_forget_a_step_that_its_drain_has_dropped() {
+    let outside = Outside::default();
+    outside.slow("book", 120 * SECOND);
+    let mut cluster = Cluster::start(1, first::grains(&outside)).await.unwrap();
+    cluster.get::<first::Trip>(1).begin().await.unwrap();
+    outside.has_begun("book", 1).await;
+    deploy(&mut cluster, without_its_step::grains(&outside)).await;
+    trip(&cluster).cancel(false).await.unwrap();
+    assert_says(trip(&cluster).finish().await.error, "may have taken effect");
+    deploy(&mut cluster, first::grains(&outside)).await;
+    trip(&cluster).retry(false).await.unwrap();
+    assert_eq!(trip(&cluster).finish().await.state, TaskState::Cancelled);
+    assert_eq!(outside.attempts(), ["book", "book", "undo"]);
 }
 
 #[test]

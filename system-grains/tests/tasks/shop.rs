@@ -136,6 +136,15 @@ impl Order {
                 hold.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 1)).await?;
                 let _ignored = task.step("hold", async |step| Outside::ask(&step, "second").await).await;
             }
+            "dropped" => {
+                let hold = task.step("hold", |step| transfer(step, "hold", (BUYER, ESCROW), 1));
+                let hold = hold.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 1));
+                tokio::time::timeout(SECOND, hold).await.map_err(|_| "too slow")??;
+            }
+            "dawdles" => {
+                pass(5 * SECOND).await;
+                task.step("pay", |step| transfer(step, "pay", (BUYER, SELLER), 1)).await?;
+            }
             "endless" => {
                 for n in 0.. {
                     let _ignored = task.step(("n", n), async |_| Ok(())).await;

@@ -190,3 +190,17 @@ async fn w11_a_restore_does_not_make_a_finished_step_run_again() {
     assert_eq!(task(&cluster).finish().await.state, TaskState::Done);
     assert_eq!(outside.attempts(), ["hold", "ship", "settle"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_an_answer_to_its_request_settles_an_attempt_with_an_unknown_outcome() {
+    for (error, state) in
+        [(StepError::fatal("no"), TaskState::Paused), (StepError::refused("no"), TaskState::Failed)]
+    {
+        let (cluster, outside) = start(1).await;
+        outside.fail("ship", 1, StepError::unknown("no answer"));
+        cluster.get::<Order>(1).place(10).await.unwrap();
+        eventually(async || task(&cluster).status().await?.error).await;
+        outside.fail("ship", 1, error);
+        assert_eq!(task(&cluster).finish().await.state, state);
+    }
+}
