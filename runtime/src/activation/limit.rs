@@ -2,24 +2,60 @@
 //!
 //! A turn can be stopped only where it waits, so a turn that never waits pays nothing. One that waits leaves a waker. The
 //! timer of `waiting` and an operator's force use that to have the run look again. The run then drops the turn's future,
-//! and the activation ends as after a panic.
+//! and the activation ends as after a panic. That holds also if a destructor panics meanwhile.
 
 use std::{
     future::poll_fn,
+    panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     sync::{Arc, atomic::Ordering},
     task::{Poll, Waker},
     time::Duration,
 };
 
-use millet_core::MethodId;
+use millet_core::{BoxFuture, MethodId};
 
 use super::{
     Activation,
     any_ctx::{AnyCtx, Note},
     flags::Flag,
 };
-use crate::hooks::End;
+use crate::{
+    calling::wire_reply::unanswered,
+    hooks::End,
+    unwind::{ORPHANS, panic_message},
+};
+
+/// The boxed code of a turn, which may be dropped where it waits. A panic of its destructors does not reach the run.
+pub(crate) struct Stoppable<'a, T>(Option<BoxFuture<'a, T>>);
+
+impl<'a, T> Stoppable<'a, T> {
+    #[inline(always)]
+    pub(crate) fn new(code: BoxFuture<'a, T>) -> Self {
+        Self(Some(code))
+    }
+
+    #[inline(always)]
+    pub(crate) fn as_mut(&mut self) -> Pin<&mut (dyn Future<Output = T> + Send + 'a)> {
+        self.0.as_mut().expect("only its destructor takes the code").as_mut()
+    }
+}
+
+impl<T> Drop for Stoppable<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.0 = None)) {
+            note_destructor_panic(&*panic);
+        }
+    }
+}
+
+/// Logs the panic of a stopped turn's destructor. Its caller hears what that of any stopped turn does.
+#[cold]
+pub(crate) fn note_destructor_panic(panic: &(dyn std::any::Any + Send)) {
+    tracing::error!(said = panic_message(panic), "a destructor of a stopped turn panicked");
+    ORPHANS.take().into_iter().for_each(|orphan| orphan(unanswered().into()));
+}
 
 impl Activation {
     /// Whether the code that waits now is to stop, and why. `since_ms` gets the time, and says since when the code waits.

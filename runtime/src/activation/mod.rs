@@ -26,7 +26,7 @@ pub(crate) mod fence;
 pub(crate) mod flags;
 pub(crate) mod host;
 pub(crate) mod layout;
-mod limit;
+pub(crate) mod limit;
 pub(crate) mod memory;
 pub(crate) mod off_turn;
 pub(crate) mod options;

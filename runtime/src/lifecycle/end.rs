@@ -90,6 +90,20 @@ pub(crate) async fn deactivate(act: &Arc<Activation>, mut g: Box<dyn AnyGrain>, 
     watching_mailbox(act, pin!(wait_for_work(act)), || ()).await;
     count_dirty(act, &mut *g, reason);
     drop_caught(act, g);
+    count_and_unregister(act, reason);
+}
+
+/// As [`deactivate`] after a panic, if that has dropped the grain already.
+pub(crate) async fn without_grain(act: Arc<Activation>) {
+    act.go(Event::Ending);
+    let _ends_anyway = save_policy::wait_for_staged(&*act).await;
+    let reason =
+        if act.lease_status() == LeaseStatus::Ended { why_lease_ended(&act) } else { EndReason::Panicked };
+    watching_mailbox(&act, pin!(wait_for_work(&act)), || ()).await;
+    count_and_unregister(&act, reason);
+}
+
+fn count_and_unregister(act: &Arc<Activation>, reason: EndReason) {
     if reason == EndReason::Panicked && !act.flags.has(Flag::Excused) {
         act.host.panicked(&act.key, act.host.deps.clock.boottime());
     }

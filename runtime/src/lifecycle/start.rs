@@ -13,6 +13,7 @@ use crate::{
         any_grain::{AnyGrain, Made},
         flags::Flag,
         host::Host,
+        limit::Stoppable,
         off_turn::PackedTimer,
         panics::drop_caught,
         phase::Event,
@@ -223,8 +224,12 @@ async fn run_activate(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<Boo
     act.note_since(now);
     let ctx = AnyCtx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
-    let ran =
-        ctx.limited(ctx.as_turn(Caught(pin!(async { g.activate(&ctx).await }))), "(being activated)").await;
+    let ran = ctx
+        .limited(
+            ctx.as_turn(Caught(pin!(async { Stoppable::new(g.activate(&ctx)).as_mut().await }))),
+            "(being activated)",
+        )
+        .await;
     let ran =
         ran.ok_or_else(|| failed("`activate` was stopped, at its turn limit or by an operator".into()))?;
     ran.unwrap_or_else(|panic| Err(panic.in_hook("activate"))).map_err(failed)?;

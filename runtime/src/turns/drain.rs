@@ -4,8 +4,9 @@
 //! [`Drain::next`] does all that needs no waiting, above all the entry check of each message. [`turns`] awaits the rest.
 //! Plain exclusive turns that follow one another run inside the grain's own `write_each`, so they share one allocation.
 
-use std::pin::pin;
+use std::{panic::AssertUnwindSafe, pin::pin};
 
+use futures::FutureExt as _;
 use millet_core::{BoxFuture, ErrorKind, wait::yield_once};
 
 use super::{
@@ -23,6 +24,7 @@ use crate::{
         any_grain::{AnyGrain, PlainTurns},
         fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
+        limit::note_destructor_panic,
         queues::Next,
     },
     calling::message::{Message, spares},
@@ -68,7 +70,13 @@ pub(super) async fn turns(ctx: AnyCtx, mut g: Box<dyn AnyGrain>, batch: Batch, l
         let Drain { ctx, batch, schedule, .. } = &mut drain;
         let act = ctx.activation();
         match due {
-            Due::Plain => g.write_each(&mut drain).await,
+            Due::Plain => {
+                // It catches the panics of methods, but not that of a stopped one's destructor (W12).
+                if let Err(panic) = AssertUnwindSafe(g.write_each(&mut drain)).catch_unwind().await {
+                    note_destructor_panic(&*panic);
+                    drain.goes_on(true);
+                }
+            }
             Due::Exclusive(message, around) => {
                 let has_panicked = {
                     let (name, around) = (message.info.name, around);

@@ -5,7 +5,10 @@ use std::pin::pin;
 use millet_commit::fields::field::{Field, Visitor};
 use millet_core::{BootTime, BoxFuture, Key};
 
-use super::{run::after_first_turn, turn::PlainTurn};
+use super::{
+    run::{EndsIfUnwound, after_first_turn},
+    turn::PlainTurn,
+};
 use crate::{
     Create, Ctx, Dispatch, EndReason, Grain, PackedMemory, Persist,
     activation::{
@@ -67,9 +70,15 @@ impl<G: Grain> AnyGrain for G {
         let (name, msg) = (message.info.name, take(&mut message.msg));
         let place = Box::new_uninit();
         let future = Box::write(place, async move {
-            let has_panicked = {
+            let has_panicked = 'turn: {
+                // It is declared first, so that it is dropped after the method.
+                let _guard;
                 let method = pin!(G::Service::write(&mut *self, Ctx::of(&ctx), msg));
-                PlainTurn::new(&ctx, method, name, None).await
+                if !PlainTurn::new(&ctx, method, name, None).await {
+                    break 'turn false;
+                }
+                _guard = EndsIfUnwound(&ctx);
+                true
             };
             if let Some(rest) = after_first_turn(ctx, self, has_panicked, (name, began)) {
                 rest.await;

@@ -282,6 +282,24 @@ fn first_turn(
     })
 }
 
+/// Ends the activation if a destructor of a stopped turn unwinds `run_alone`, and the grain with it (W12). That future holds
+/// its method in place. To catch the panic there would add instructions to every call, and functions to every grain type.
+pub(super) struct EndsIfUnwound<'a>(pub(super) &'a AnyCtx);
+
+impl Drop for EndsIfUnwound<'_> {
+    #[cold]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let act = self.0.activation();
+            act.between_turns();
+            act.host
+                .deps
+                .spawner
+                .spawn(act.host.grain.service.name, Box::pin(end::without_grain(act.clone())));
+        }
+    }
+}
+
 /// Puts the grain back after a run's first turn, or returns the rest of the run.
 #[inline(always)]
 pub(super) fn after_first_turn(

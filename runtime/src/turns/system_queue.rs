@@ -16,6 +16,7 @@ use crate::{
         any_grain::AnyGrain,
         cold::System,
         flags::Flag,
+        limit::Stoppable,
         panics::{answer_panic, drop_caught, run_caught, save_caught},
     },
     calling::header::Header,
@@ -141,7 +142,10 @@ async fn background_turn(
     let ctx = AnyCtx::new(act.clone(), header, false);
     // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
     let ran = ctx
-        .limited(ctx.as_turn(pin!(caught(async { work(g, &ctx).await }))), "(timer or continuation)")
+        .limited(
+            ctx.as_turn(pin!(caught(async { Stoppable::new(work(g, &ctx)).as_mut().await }))),
+            "(timer or continuation)",
+        )
         .await;
     act.between_turns();
     if let Err(panic) = ran.ok_or(EndReason::Panicked)? {

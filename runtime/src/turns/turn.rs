@@ -9,14 +9,14 @@ use std::{
 
 use crate::hooks::End;
 use futures::FutureExt as _;
-use millet_core::{BootTime, BoxFuture, ErrorKind, MethodId};
+use millet_core::{BootTime, ErrorKind, MethodId};
 
 use super::{around::Around, schedule::LastTurn};
 use crate::{
     EndReason,
     activation::{
         Activation, Batch, any_ctx::AnyCtx, any_grain::AnyGrain, fence::why_lease_ended, flags::Flag,
-        panics::answer_panic,
+        limit::Stoppable, panics::answer_panic,
     },
     calling::{
         message::{Blocker, Message},
@@ -47,7 +47,7 @@ pub(crate) async fn shared_turn(
     around: Option<Box<Around>>,
     name: &'static str,
 ) -> Read {
-    let mut method = g.read(ctx, message);
+    let mut method = Stoppable::new(g.read(ctx, message));
     let mut turn = Caught(method.as_mut());
     let ended = match around {
         None => ctx.as_turn(turn).await,
@@ -100,13 +100,13 @@ pub(super) fn write<'a>(
     ctx: &'a AnyCtx,
     g: &'a mut dyn AnyGrain,
     message: Box<Message>,
-) -> BoxFuture<'a, ()> {
+) -> Stoppable<'a, ()> {
     let method = g.write(ctx, message);
-    if turn_outlives_caller() {
+    Stoppable::new(if turn_outlives_caller() {
         method
     } else {
         Box::pin(tokio::time::timeout(ctx.deadline_left(), method).map(drop))
-    }
+    })
 }
 
 /// Polls the method of an exclusive turn; true if it has panicked or is stopped. It is no `async fn`, whose state would cost as much as

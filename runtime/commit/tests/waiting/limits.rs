@@ -43,6 +43,24 @@ async fn w12_each_kind_of_turn_is_stopped_on_postgres() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn w12_a_destructor_that_panics_in_a_stopped_turn_does_not_leave_its_grain_stuck() {
+    IS_FRAGILE.set(true);
+    stops_each_kind_of_turn(start(1, limited()).await).await;
+    assert_eq!(count("destructor panics"), 7);
+
+    let cluster = start(1, limited()).await;
+    let [idle, busy, read] = [1, 2, 3].map(|key| cluster.get::<Agent>(key));
+    idle.counts().await.unwrap();
+    let (hung, (behind, _)) = tokio::join!(idle.hang(), soon(idle.counts()));
+    assert_eq!((kind(hung), behind), ("Unknown", Ok((0, 0))));
+    let (first, hung, behind) = tokio::join!(busy.ask_in_turn(1), busy.hang(), busy.counts());
+    assert_eq!((first, kind(hung), behind), (Ok(1), "Unknown", Ok((1, 0))));
+    let reads = join_all([0; 3].map(|_| read.read_slowly(3600))).await;
+    assert_eq!(Vec::from_iter(reads.into_iter().map(kind)), ["Unknown"; 3]);
+    assert_eq!((read.counts().await, count("destructor panics")), (Ok((0, 0)), 5));
+}
+
+#[tokio::test(start_paused = true)]
 async fn w12_a_message_that_hangs_uses_up_its_tries() {
     let cluster = start(1, limited().message_tries(3)).await;
     let agent = cluster.get::<Agent>(1);

@@ -6,7 +6,7 @@ mod later;
 mod limits;
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     future::pending,
     sync::atomic::{AtomicU32, Ordering},
     time::Duration,
@@ -26,6 +26,8 @@ thread_local! {
     static OPTIONS: RefCell<GrainOptions> = RefCell::default();
     /// What has happened outside the grains.
     static LOG: RefCell<Vec<&'static str>> = RefCell::default();
+    /// Whether a wait that is dropped panics in this test.
+    static IS_FRAGILE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The grain whose first `activate` hangs.
@@ -37,6 +39,25 @@ fn log(word: &'static str) {
 
 fn count(word: &str) -> usize {
     LOG.with_borrow(|log| log.iter().filter(|logged| **logged == word).count())
+}
+
+/// Held during a wait. With [`IS_FRAGILE`], its destructor panics.
+struct Held;
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        if IS_FRAGILE.get() {
+            log("destructor panics");
+            panic!("in a destructor");
+        }
+    }
+}
+
+async fn holding<T>(wait: impl Future<Output = T>) -> T {
+    let held = Held;
+    let done = wait.await;
+    std::mem::forget(held);
+    done
 }
 
 /// A slow service that charges for each request.
@@ -89,7 +110,7 @@ impl Agent {
     async fn begin(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         log("activated");
         if ctx.int_key() == HANGS_ONCE && count("activated") == 1 {
-            pending().await
+            holding(pending()).await
         }
         Ok(())
     }
@@ -186,7 +207,7 @@ impl Agent {
     }
 
     async fn read_slowly(&self, seconds: u32) -> u32 {
-        model(seconds).await
+        holding(model(seconds)).await
     }
 
     /// Asks the first grain of the path, which asks the next. Each stops when its caller has gone.
@@ -227,7 +248,7 @@ impl Agent {
     async fn hang(&mut self) {
         self.counts.0 += 1;
         log("hangs");
-        pending().await
+        holding(pending()).await
     }
 
     #[once]
