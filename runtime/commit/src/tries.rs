@@ -63,6 +63,8 @@ struct Seen {
     refused: Vec<RequestId>,
     /// What it may have done outside its own commit.
     effect_count: usize,
+    /// A transaction or a `#[once]` method has refused a call.
+    has_safe_refusal: bool,
 }
 
 impl Try {
@@ -144,6 +146,14 @@ impl Try {
         let call = seen.calls.iter().rfind(|call| call.0 == first).map(|call| call.1);
         seen.refused.extend(call);
         seen.effect_count = seen.effect_count.saturating_sub(is_safe.into());
+        seen.has_safe_refusal |= is_safe;
+    }
+
+    /// Whether this try of stored work has made one call, and a transaction or a `#[once]` method has refused that. Then no
+    /// earlier try has had an effect by that call.
+    pub fn is_refused_at_once(&self) -> bool {
+        let seen = self.seen.lock();
+        seen.has_safe_refusal && seen.calls.len() == 1
     }
 
     /// The turn has an effect other than a call, which may stand in for a refused call.

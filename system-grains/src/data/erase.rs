@@ -1,11 +1,21 @@
-//! Erases a grain in all stores of its node.
+//! Erases a grain in all stores of its node, unless its tasks stand in the way.
 
-use millet_core::store::{self, Change, Commit, Part, StoreError, TableHeader, remove_rows};
+use millet_core::{
+    GrainId,
+    store::{self, Change, Commit, Part, StoreError, TableHeader, Token, remove_rows},
+};
 use serde::{Deserialize, Serialize};
 
-use crate::data::{
-    expiry,
-    stores::{DEFAULT, Held, Place, Stores},
+use crate::{
+    data::{
+        error::DataError,
+        expiry::{self, Expiry},
+        stores::{DEFAULT, Held, Place, Stores},
+    },
+    tasks::{
+        Unfinished,
+        operate::{ReadError, TABLE},
+    },
 };
 
 /// What was removed of a grain.
@@ -20,6 +30,36 @@ pub struct ErasedGrain {
     pub message_count: u64,
     /// Reminders.
     pub reminder_count: u64,
+}
+
+/// Refuses an erasure that would drop a task's compensation (W11). One by an `expiry` that nobody has made final waits for
+/// every task. Only with the grain's `token` does the answer stay true.
+pub(crate) async fn spare_tasks(
+    stores: &Stores,
+    (grain, token): (&GrainId, Option<Token>),
+    expiry: Expiry,
+) -> Result<(), DataError> {
+    let (store, is_final) = (&**stores.named(DEFAULT)?, expiry == Expiry::FINAL);
+    if !store.has_tables() || store.look(grain, TABLE).await?.value.is_none() {
+        return Ok(());
+    }
+    if let Some(token) = token {
+        // Opening fences an earlier activation's commit, which may still be under way (R3).
+        store.open(grain, TABLE, token).await?;
+    }
+    Err(DataError::Refused(match Unfinished::find(store, grain, is_final).await {
+        Ok(None) => return Ok(()),
+        Ok(Some(Unfinished { id, name })) if is_final => format!(
+            "task {name:?} of {grain} has a step to compensate; cancel it with `milletctl task cancel {grain} --id {id}`, \
+             wait for its end, and erase again"
+        ),
+        Ok(Some(Unfinished { name, .. })) => format!("{grain} expires when its task {name:?} has ended"),
+        Err(ReadError::Store(error)) => return Err(error.into()),
+        Err(ReadError::Unreadable(_)) => format!(
+            "this build cannot read the tasks of {grain}; deploy one that can, or give them up with `milletctl grain state \
+             clear {grain} {TABLE} --any-version`"
+        ),
+    }))
 }
 
 /// Fails if a store takes no commit now, as during an upgrade or an outage. It changes nothing.

@@ -47,6 +47,8 @@ pub(super) struct Policy {
     pub(super) affects_compensations: bool,
     /// It is a compensation, which must not be left out.
     pub(super) must_succeed: bool,
+    /// A cancel has to get past it to reach a compensation.
+    pub(super) outlasts_cancel: bool,
 }
 
 /// What is known of a failed attempt.
@@ -187,8 +189,13 @@ impl Attempts {
 mod tests {
     use super::*;
 
-    const POLICY: Policy =
-        Policy { tries: 3, first_pause_ms: 20_000, affects_compensations: true, must_succeed: false };
+    const POLICY: Policy = Policy {
+        tries: 3,
+        first_pause_ms: 20_000,
+        affects_compensations: true,
+        must_succeed: false,
+        outlasts_cancel: false,
+    };
 
     fn verdicts(failure: Failure, policy: Policy) -> Vec<Verdict> {
         let (mut attempts, mut all) = (Attempts::default(), Vec::new());

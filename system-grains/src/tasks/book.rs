@@ -196,9 +196,20 @@ impl Book {
                 Some(now_ms + WATCH_MS)
             }
             (None, TaskState::Running) => Some(now_ms),
-            (None, _) => head.due_ms,
+            (None, _) => head.due_ms.or(head.outcome_due_ms()),
         };
         self.heads().filter_map(due_ms).min()
+    }
+
+    /// Gives an error to the tasks whose outcomes are late. A turn that fails is rolled back, so it cannot do that itself.
+    /// The alarm that comes here waits behind the outcome's message, until that is a dead letter.
+    pub(super) fn note_late_outcomes(&mut self, now_ms: u64) {
+        let late =
+            self.heads().filter(|(_, head)| head.outcome_due_ms().is_some_and(|due_ms| due_ms <= now_ms));
+        for id in Vec::from_iter(late.map(|(id, _)| id)) {
+            let why = "its grain has not taken the outcome, so its `then` may be failing; see `milletctl inbox show`";
+            self.edit(id).error = Some(why.into());
+        }
     }
 
     /// Sends the task's outcome to its grain, or ends the task if nothing `receives` that.
@@ -293,6 +304,12 @@ impl Book {
 }
 
 impl Head {
+    /// When the outcome that is on its way counts as late, unless the task shows an error already.
+    fn outcome_due_ms(&self) -> Option<u64> {
+        let is_watched = self.state == TaskState::Ending && self.error.is_none();
+        self.ending_ms.filter(|_| is_watched).map(|sent_ms| sent_ms + WATCH_MS)
+    }
+
     /// Its function and its compensations have ended.
     fn settle(&mut self, state: TaskState) {
         (self.state, self.due_ms, self.attempts) = (state, None, Default::default());

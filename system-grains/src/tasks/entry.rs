@@ -1,6 +1,6 @@
 //! What a run stores of its task. Each method is the work of one turn, and its commit is stored before the run goes on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::sabotage;
 use millet_runtime::beside::AnyTurn;
@@ -42,6 +42,8 @@ pub(super) struct Journal {
     pub(super) arguments: String,
     pub(super) steps: BTreeMap<String, StepRow>,
     pub(super) undone: Vec<String>,
+    /// The steps whose compensations a cancel needs, and which the replay has not passed yet.
+    pub(super) ahead: BTreeSet<String>,
     pub(super) seed: u64,
 }
 
@@ -51,6 +53,31 @@ pub(super) struct Standing {
     pub(super) attempts: Attempts,
     pub(super) is_cancelled: bool,
     pub(super) is_undoing: bool,
+    pub(super) no_return_at: u32,
+}
+
+impl Standing {
+    /// Whether the function runs only to find its compensations.
+    pub(super) fn is_unwinding(&self) -> bool {
+        self.is_cancelled || self.is_undoing
+    }
+}
+
+/// What a step means for a cancel.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Role {
+    pub(super) has_undo: bool,
+    pub(super) no_return: bool,
+    /// A build has put it before a step that the cancel must compensate.
+    pub(super) outlasts_cancel: bool,
+}
+
+/// The signal that a wait takes.
+#[derive(Clone, Copy)]
+pub(super) struct Awaited {
+    pub(super) name: &'static str,
+    /// Says why a value does not have the signal's type.
+    pub(super) check: fn(&str) -> Result<(), String>,
 }
 
 impl Entry<'_> {
@@ -62,7 +89,12 @@ impl Entry<'_> {
         let head = self.head();
         let is_cancelled = head.cancel.is_some();
         sabotage!(W9, let is_cancelled = false);
-        Standing { attempts: head.attempts, is_cancelled, is_undoing: head.is_undoing }
+        Standing {
+            attempts: head.attempts,
+            is_cancelled,
+            is_undoing: head.is_undoing,
+            no_return_at: head.no_return_at,
+        }
     }
 
     /// Counts the run's first attempt (W8).
@@ -79,10 +111,13 @@ impl Entry<'_> {
         }
         head.attempts = head.attempts.begun(session, now_ms);
         (head.state, head.due_ms, head.signal, head.has_begun) = (TaskState::Running, None, None, true);
+        let undone = Vec::from_iter(self.book.steps(Part::Undo, id).map(|(name, _)| name.clone()));
+        let owed = self.book.steps(Part::Step, id).filter(|(_, row)| self.head().owes(row));
         Ok(Journal {
             arguments: self.book.json(Part::Arguments, id).cloned().unwrap_or_default(),
             steps: self.book.steps(Part::Step, id).map(|(name, row)| (name.clone(), row.clone())).collect(),
-            undone: self.book.steps(Part::Undo, id).map(|(name, _)| name.clone()).collect(),
+            ahead: owed.map(|(name, _)| name).filter(|name| !undone.contains(name)).cloned().collect(),
+            undone,
             seed: self.head().seed,
         })
     }
@@ -93,7 +128,7 @@ impl Entry<'_> {
         part: Part,
         name: String,
         end: StepEnd,
-        has_undo: bool,
+        Role { has_undo, no_return, .. }: Role,
     ) -> Result<(), Stop> {
         let bytes = if let StepEnd::Value(json) = &end { json.len() } else { 0 };
         // Compensations make room, so they are never refused.
@@ -103,6 +138,9 @@ impl Entry<'_> {
         let head = self.book.edit(self.id);
         (head.bytes, head.step_count) = (head.bytes + bytes, head.step_count + 1);
         let (number, attempts) = (head.step_count, head.attempts.count);
+        if no_return && head.cancel.is_none() {
+            head.no_return_at = number;
+        }
         let row = StepRow { number, attempts, has_undo, end: Some(end), ..StepRow::default() };
         self.book.rows.insert(part.named(self.id, &name), Row(Value::Step(row)));
         self.go_on()
@@ -122,7 +160,7 @@ impl Entry<'_> {
         if !head.attempts.is_unsure() && !head.is_undoing {
             self.book.rows.remove(&Part::Step.named(self.id, &name));
         }
-        self.obey(verdict, name, why)
+        self.obey(verdict, name, why, policy)
     }
 
     /// As [`fail`](Self::fail), for a step whose last try was lost with its activation.
@@ -130,10 +168,10 @@ impl Entry<'_> {
         let head = self.book.edit(self.id);
         head.attempts = head.attempts.unused();
         let verdict = head.attempts.exhausted(policy);
-        self.obey(verdict, name, "its last try ended with its node or its activation".into())
+        self.obey(verdict, name, "its last try ended with its node or its activation".into(), policy)
     }
 
-    fn obey(&mut self, verdict: Verdict, name: String, why: String) -> Result<StepEnd, Stop> {
+    fn obey(&mut self, verdict: Verdict, name: String, why: String, policy: Policy) -> Result<StepEnd, Stop> {
         let (now_ms, head) = (self.turn.now_ms(), self.book.edit(self.id));
         let may_have_run = head.attempts.is_unsure();
         head.step = Some(name.clone());
@@ -142,7 +180,8 @@ impl Entry<'_> {
                 // Up to a quarter less, so that tasks which failed together do not return together.
                 let pause_ms = pause_ms - head.seed.rotate_left(head.attempts.count) % (pause_ms / 4 + 1);
                 head.error = Some(why);
-                let is_over = head.cancel.is_some() && !head.is_undoing && !may_have_run;
+                let is_over =
+                    head.cancel.is_some() && !head.is_undoing && !may_have_run && !policy.outlasts_cancel;
                 Err(self
                     .suspend(TaskState::Retrying, now_ms.saturating_add(if is_over { 0 } else { pause_ms })))
             }
@@ -153,7 +192,7 @@ impl Entry<'_> {
             Verdict::Fail => {
                 let end = StepEnd::Failed { why, may_have_run };
                 let part = if head.is_undoing { Part::Undo } else { Part::Step };
-                self.store(part, name, end.clone(), false).map(|()| end)
+                self.store(part, name, end.clone(), Role::default()).map(|()| end)
             }
         }
     }
@@ -162,7 +201,7 @@ impl Entry<'_> {
     pub(super) fn wait(
         &mut self,
         name: String,
-        signal: Option<&str>,
+        signal: Option<Awaited>,
         until_ms: u64,
     ) -> Result<StepEnd, Stop> {
         if self.standing().is_cancelled {
@@ -179,11 +218,18 @@ impl Entry<'_> {
             }
         };
         let (until_ms, mut signals) = (row.until_ms.unwrap_or(until_ms), self.book.signals(id));
-        let sent = signals.iter().position(|sent| Some(&*sent.name) == signal && sent.at_ms <= until_ms);
+        let mut misfit = None;
+        let sent = signal.and_then(|Awaited { name, check }| {
+            signals.iter().position(|sent| {
+                sent.name == name
+                    && sent.at_ms <= until_ms
+                    && check(&sent.json).map_err(|why| misfit = Some(why)).is_ok()
+            })
+        });
         if let Some(at) = sent {
             row.end = Some(StepEnd::Value(signals.remove(at).json));
             self.book.rows.insert(Part::Signals.of(id), Row(Value::Signals(signals)));
-        } else if now_ms >= until_ms {
+        } else if now_ms >= until_ms && misfit.is_none() {
             row.end = Some(StepEnd::TimeOver);
         }
         let end = row.end.clone();
@@ -192,17 +238,25 @@ impl Entry<'_> {
             return self.go_on().map(|()| end);
         }
         let head = self.book.edit(id);
+        (head.step, head.signal) = (Some(name), signal.map(|signal| signal.name.into()));
+        // The value stays, because another build may be able to read it (W11).
+        if let Some((why, Awaited { name, .. })) = misfit.zip(signal) {
+            return Err(Stop::Stuck(format!(
+                "signal {name:?} has a value of another type; send one that fits, deploy a build that reads it, or cancel \
+                 the task: {why}"
+            )));
+        }
         (head.attempts, head.error) = Default::default();
-        (head.step, head.signal) = (Some(name), signal.map(String::from));
         Err(self.suspend(if signal.is_some() { TaskState::Waiting } else { TaskState::Sleeping }, until_ms))
     }
 
     /// Stores what must be known before a step runs: that it may need its compensation, or that cancels are refused.
-    pub(super) fn announce(&mut self, name: &str, has_undo: bool, no_return: bool) -> Result<(), Stop> {
+    pub(super) fn announce(&mut self, name: &str, role: Role) -> Result<(), Stop> {
+        let Role { has_undo, no_return, outlasts_cancel } = role;
         let (id, now_ms) = (self.id, self.turn.now_ms());
         let open_since_ms = self.book.step(id, name).and_then(|row| row.open_since_ms);
         // Only a further attempt of an open step can tell whether there is something to compensate.
-        if self.standing().is_cancelled && open_since_ms.is_none() {
+        if self.standing().is_cancelled && open_since_ms.is_none() && !outlasts_cancel {
             return Err(Stop::Unwind);
         }
         self.book.check_room("a further step", 0).map_err(Stop::Stuck)?;
@@ -271,8 +325,10 @@ impl Entry<'_> {
 
     /// Stops the run if it would leave out a compensation.
     fn require_compensations(&mut self, reached: &[String]) -> Result<(), Stop> {
-        let left_out =
-            self.book.steps(Part::Step, self.id).find(|(name, row)| row.has_undo && !reached.contains(name));
+        let left_out = self
+            .book
+            .steps(Part::Step, self.id)
+            .find(|(name, row)| self.head().owes(row) && !reached.contains(name));
         match left_out.map(|(name, row)| (name.clone(), row.end.is_some())) {
             None => Ok(()),
             Some((name, true)) => Err(Stop::Stuck(format!(
@@ -286,6 +342,7 @@ impl Entry<'_> {
     }
 
     pub(super) fn conclude(&mut self, receives: bool) -> Stop {
+        self.book.edit(self.id).ending_ms = Some(self.turn.now_ms());
         match self.book.conclude(self.turn, self.id, receives) {
             Ok(()) => self.end_run(),
             Err(error) => Stop::Stuck(error.to_string()),

@@ -12,20 +12,30 @@ pub type TaskResult<T> = Result<T, TaskError>;
 
 /// Why one attempt of a step has failed.
 ///
-/// With `?`, a grain's own error is final. An error of the platform or of I/O is retried.
+/// With `?`, a grain's own error is final, and a text is [`fatal`](Self::fatal). An error of the platform or of I/O is
+/// retried.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{why}")]
 pub struct StepError {
     pub(super) why: String,
     pub(super) is_final: bool,
-    pub(super) is_answer: bool,
+    pub(super) refusal: Option<Refusal>,
     pub(super) may_have_run: bool,
+}
+
+/// What a final error says of the step's earlier attempts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Refusal {
+    /// The step knows that its request was refused, so they have had no effect.
+    OfRequest,
+    /// A grain has refused some call. That may be a read, which fails because an earlier attempt has paid.
+    OfCall,
 }
 
 impl StepError {
     /// The step is tried again after a pause, while it has tries left.
     pub fn retry(why: impl fmt::Display) -> Self {
-        Self { why: shortened(why.to_string()), is_final: false, is_answer: false, may_have_run: false }
+        Self { why: shortened(why.to_string()), is_final: false, refusal: None, may_have_run: false }
     }
 
     /// This attempt has had no effect, and the step is not tried again. An earlier attempt may still have had one.
@@ -35,7 +45,7 @@ impl StepError {
 
     /// As [`fatal`](Self::fatal), for the answer to the step's own request. So no earlier attempt has had an effect either.
     pub fn refused(why: impl fmt::Display) -> Self {
-        Self { is_answer: true, ..Self::fatal(why) }
+        Self { refusal: Some(Refusal::OfRequest), ..Self::fatal(why) }
     }
 
     /// As [`retry`](Self::retry), for a request that may have taken effect, as after a time-out.
@@ -55,9 +65,23 @@ impl From<PlatformError> for StepError {
 impl<E: fmt::Debug> From<CallError<E>> for StepError {
     fn from(error: CallError<E>) -> Self {
         match error {
-            CallError::App(refusal) => Self::refused(format_args!("refused: {refusal:?}")),
+            CallError::App(refusal) => {
+                Self { refusal: Some(Refusal::OfCall), ..Self::fatal(format_args!("refused: {refusal:?}")) }
+            }
             CallError::Platform(error) => error.into(),
         }
+    }
+}
+
+impl From<String> for StepError {
+    fn from(why: String) -> Self {
+        Self::fatal(why)
+    }
+}
+
+impl From<&str> for StepError {
+    fn from(why: &str) -> Self {
+        Self::fatal(why)
     }
 }
 

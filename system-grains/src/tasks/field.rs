@@ -290,7 +290,8 @@ impl Tasks {
         self.book
             .check_room("with it, its signals' JSON", bytes)
             .map_err(|why| refuse(&format!("has no room: {why}")))?;
-        let is_awaited = head.state == TaskState::Waiting && head.signal.as_deref() == Some(name);
+        let is_awaited = matches!(head.state, TaskState::Waiting | TaskState::Stuck)
+            && head.signal.as_deref() == Some(name);
         sabotage!(
             W10,
             if !is_awaited {

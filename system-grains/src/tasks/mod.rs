@@ -7,7 +7,7 @@
 //! leaves a timed send behind.
 //!
 //! All of it is rows of one table of the task's grain, and sends of that grain to itself. So tasks have no commit path of
-//! their own, and transactions, exports and erasure treat them as they treat any table.
+//! their own, and transactions and exports treat them as they treat any table.
 //!
 //! For example, a turn starts a task of one step:
 //!
@@ -26,7 +26,7 @@
 //! - What only an operator can decide pauses the task. It never compensates on a guess (`attempts.rs`).
 //!
 //! `rows.rs` has the stored form, `status.rs` what readers see, and `kind.rs` what generated code calls. `stored.rs` reads
-//! the store for operators, and `counts.rs` counts for the metrics.
+//! the store for operators and erasures, and `counts.rs` counts for the metrics.
 
 mod attempts;
 mod book;
@@ -34,6 +34,7 @@ mod counts;
 mod entry;
 mod error;
 mod field;
+mod hang;
 mod kind;
 mod link;
 mod names;
@@ -52,6 +53,7 @@ pub use names::{Signal, StepName, TaskId, WhichTask};
 pub use rows::TaskState;
 pub use status::{StepStatus, TaskStatus};
 pub use step::Step;
+pub(crate) use stored::Unfinished;
 pub use task::{NewStep, Task};
 
 /// What generated code calls.

@@ -64,6 +64,7 @@ impl Tasks {
         let now_ms = turn.now_ms();
         self.book.note_alarm(at_ms);
         self.book.interrupt_cancelled();
+        self.book.note_late_outcomes(now_ms);
         let due = self.book.heads().filter(|(id, head)| head.is_due(now_ms) && self.book.run(*id).is_none());
         let mut due = Vec::from_iter(due.map(|(id, head)| (head.due_ms, id)));
         due.sort_unstable();

@@ -125,6 +125,12 @@ pub(super) struct Head {
     pub(super) has_begun: bool,
     /// A step with `no_return` has begun.
     pub(super) refuses_cancel: bool,
+    /// The number of the last such step that has succeeded. Steps with lower numbers are not compensated.
+    #[serde(default)]
+    pub(super) no_return_at: u32,
+    /// When its function's outcome was sent to the grain.
+    #[serde(default)]
+    pub(super) ending_ms: Option<u64>,
     pub(super) cancel: Option<Cancel>,
     /// Its compensations have begun.
     pub(super) is_undoing: bool,
@@ -161,6 +167,8 @@ impl Head {
             error: None,
             has_begun: false,
             refuses_cancel: false,
+            no_return_at: 0,
+            ending_ms: None,
             cancel: None,
             is_undoing: false,
             returned: None,
@@ -172,6 +180,11 @@ impl Head {
     /// Whether its function or its compensations have more to do.
     pub(super) fn needs_runs(&self) -> bool {
         !self.state.has_ended() && self.state != TaskState::Ending
+    }
+
+    /// Whether a failure or a cancel has to compensate this step.
+    pub(super) fn owes(&self, step: &StepRow) -> bool {
+        step.has_undo && step.number >= self.no_return_at
     }
 }
 

@@ -6,7 +6,14 @@ use futures::FutureExt as _;
 use millet_core::{limits, sabotage};
 use tokio::sync::oneshot;
 
-use super::{entry::Stop, error::panic_text, kind::Kind, link::Link, rows::Part, task::Task};
+use super::{
+    entry::{Role, Stop},
+    error::panic_text,
+    kind::Kind,
+    link::Link,
+    rows::Part,
+    task::Task,
+};
 
 /// `kind` is `None` if this build lacks the task. A task that `is_suspect` of killing nodes first waits for the others
 /// (T17).
@@ -36,13 +43,15 @@ async fn finish(
     kind: Option<&'static Kind>,
     stopped: oneshot::Receiver<Stop>,
 ) -> Result<std::convert::Infallible, Stop> {
-    let is_over = task.standing.is_cancelled && task.journal.steps.values().all(|row| !row.has_undo);
+    let is_over = task.standing.is_cancelled && task.journal.ahead.is_empty();
     let returned = match is_over {
         true => None,
         false => match replay(task, kind, stopped).await {
             Ok(returned) => Some(returned),
             Err(Stop::Failed(why)) => Some(Err(why)),
             Err(Stop::Unwind) => None,
+            // What this build cannot do comes after the last compensation.
+            Err(Stop::Stuck(_)) if task.standing.is_unwinding() && task.journal.ahead.is_empty() => None,
             Err(stop @ (Stop::Suspended | Stop::Stuck(_))) => return Err(stop),
         },
     };
@@ -52,7 +61,7 @@ async fn finish(
     task.turn(move |entry| entry.close(returned, &reached, receives)).await?;
     while let Some((name, terms, code)) = task.undos.pop() {
         if !task.journal.undone.contains(&name) {
-            task.attempt((Part::Undo, &name), terms, code, false).await?;
+            task.attempt((Part::Undo, &name), terms, code, Role::default()).await?;
         }
     }
     task.turn(move |entry| Err(entry.conclude(receives))).await
@@ -71,6 +80,8 @@ async fn replay(
         ));
     };
     let arguments = std::mem::take(&mut task.journal.arguments);
+    let (whereabouts, cancelled) = (task.whereabouts.clone(), task.link.cancelled.clone());
+    let hangs = whereabouts.hangs(task.standing.is_unwinding(), &cancelled);
     let called = async {
         let unreadable = |why| Stop::Stuck(format!("this build cannot read its arguments: {why}"));
         match function(task, &arguments).map_err(unreadable)?.await {
@@ -84,5 +95,6 @@ async fn replay(
             ended.unwrap_or_else(|panic| Err(Stop::Stuck(format!("outside of a step, it has {}", panic_text(&*panic)))))
         }
         stop = stopped => Err(stop.unwrap_or(Stop::Suspended)),
+        () = hangs => Err(Stop::Unwind),
     }
 }

@@ -20,12 +20,12 @@ use millet_runtime::{EffectKey, Hosted, RowValue, beside::Attempt};
 use super::{
     attempts::Failure,
     entry::Stop,
-    error::{StepError, panic_text},
+    error::{Refusal, StepError, panic_text},
     link::Link,
 };
 
 /// How often a step that takes long looks for a drain. After the first time, operators see its name.
-const LOOK: Duration = Duration::from_millis(250);
+pub(super) const LOOK: Duration = Duration::from_millis(250);
 
 /// A step's code. Its inner `Result` is its value as JSON, or why that cannot be stored.
 pub(super) type Code<'a> =
@@ -171,10 +171,15 @@ impl Trial<'_> {
         Ok(match ended {
             Ok(Ok(json)) => Tried::Value(json),
             Ok(Err(why)) => Tried::Unstorable(why),
-            Err(StepError { why, is_final, is_answer, may_have_run }) => {
+            Err(StepError { why, is_final, refusal, may_have_run }) => {
                 let (running, has_left_the_cluster) =
                     (attempt.running(), step.0.has_effect_key.load(Relaxed));
                 let may_have_run = may_have_run || running.has_effects();
+                let is_answer = match refusal {
+                    Some(Refusal::OfRequest) => true,
+                    Some(Refusal::OfCall) => running.is_refused_at_once(),
+                    None => false,
+                };
                 Tried::Failed(
                     why,
                     Failure {

@@ -1,4 +1,4 @@
-//! Reads tasks from the store, for operators. It activates no grain, and what it reads is of no single instant.
+//! Reads tasks from the store, for operators and erasures. It activates no grain, and what it reads is of no single instant.
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -157,6 +157,39 @@ impl FoundTask {
     /// That reason.
     pub fn check(&self, order: &Order, now_ms: u64) -> Result<(), String> {
         self.head.check(order, now_ms)
+    }
+}
+
+/// The oldest task of a grain that has not ended.
+pub(crate) struct Unfinished {
+    pub(crate) id: TaskId,
+    pub(crate) name: String,
+}
+
+impl Unfinished {
+    /// With `only_owing`, it looks only for a task that would lose a compensation if it were removed.
+    pub(crate) async fn find(
+        store: &dyn StateStore,
+        grain: &GrainId,
+        only_owing: bool,
+    ) -> Result<Option<Self>, ReadError> {
+        if !has_rows(&store.look(grain, TABLE).await?) {
+            return Ok(None);
+        }
+        let heads = rows(store, grain, Part::Head.of(TaskId(0))..Part::Arguments.of(TaskId(0))).await?;
+        for ((_, id, _), Row(value)) in heads {
+            let (id, Value::Head(head)) = (TaskId(id), value) else { continue };
+            let is_found = if only_owing && head.has_begun && head.needs_runs() {
+                let steps = rows(store, grain, Part::Step.all(id)).await?;
+                steps.iter().any(|(_, Row(value))| matches!(value, Value::Step(step) if head.owes(step)))
+            } else {
+                !only_owing && !head.state.has_ended()
+            };
+            if is_found {
+                return Ok(Some(Self { id, name: head.name }));
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -3,9 +3,11 @@
 //! The generic methods only turn values into JSON and back.
 
 use std::{
+    any::TypeId,
     collections::BTreeSet,
     fmt,
     marker::PhantomData,
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
@@ -15,8 +17,9 @@ use tokio::sync::oneshot;
 
 use super::{
     attempts::Policy,
-    entry::{Entry, Journal, Standing, Stop},
+    entry::{Awaited, Entry, Journal, Role, Standing, Stop},
     error::{StepError, TaskError, TaskResult},
+    hang::Whereabouts,
     link::Link,
     names::{Signal, StepName, TaskId, check_name},
     rows::{Part, StepEnd},
@@ -44,6 +47,7 @@ pub struct Task {
     pub(super) link: Link,
     pub(super) journal: Journal,
     pub(super) standing: Standing,
+    pub(super) whereabouts: Arc<Whereabouts>,
     /// The names that this run has met.
     names: BTreeSet<String>,
     /// Of the steps that have succeeded, in their order.
@@ -73,11 +77,23 @@ struct AnyStep<'a> {
     terms: Terms,
     code: Code<'a>,
     undo: Option<Undo>,
+    /// Its result is `()`, so the function can go on without running it.
+    is_unit: bool,
 }
 
 impl Task {
     pub(super) fn new(link: Link, journal: Journal, standing: Standing, stop: oneshot::Sender<Stop>) -> Self {
-        Self { link, journal, standing, names: BTreeSet::new(), undos: Vec::new(), stop: Some(stop) }
+        let whereabouts = Arc::new(Whereabouts::default());
+        whereabouts.note_behind(!journal.ahead.is_empty());
+        Self {
+            link,
+            journal,
+            standing,
+            whereabouts,
+            names: BTreeSet::new(),
+            undos: Vec::new(),
+            stop: Some(stop),
+        }
     }
 
     /// The task's grain.
@@ -101,7 +117,14 @@ impl Task {
     {
         let code: Code<'a> = Box::new(|step| Box::pin(async { Ok(to_json(&code(step).await?)) }));
         NewStep {
-            any: AnyStep { task: self, name: name.into().0, terms: DEFAULTS, code, undo: None },
+            any: AnyStep {
+                task: self,
+                name: name.into().0,
+                terms: DEFAULTS,
+                code,
+                undo: None,
+                is_unit: TypeId::of::<T>() == TypeId::of::<()>(),
+            },
             result: PhantomData,
         }
     }
@@ -134,7 +157,8 @@ impl Task {
 
     async fn signal<T: RowValue>(&mut self, name: String, signal: Signal<T>, within: Duration) -> Option<T> {
         let until_ms = self.link.beside.now_ms().saturating_add(millis(within));
-        let json = self.wait(name.clone(), Some(signal.name), until_ms).await?;
+        let awaited = Awaited { name: signal.name, check: |json| from_json::<T>(json).map(drop) };
+        let json = self.wait(name.clone(), Some(awaited), until_ms).await?;
         Some(self.read(&name, &json).await)
     }
 
@@ -154,9 +178,11 @@ impl Task {
     }
 
     /// The value of the signal, if one has come.
-    async fn wait(&mut self, name: String, signal: Option<&'static str>, until_ms: u64) -> Option<String> {
+    async fn wait(&mut self, name: String, signal: Option<Awaited>, until_ms: u64) -> Option<String> {
+        let _in_call = self.whereabouts.enter();
         let end = match self.stored(&name) {
             Ok(Some(end)) => Ok(end),
+            Ok(None) if self.must_get_past(&name) => Ok(StepEnd::TimeOver),
             Ok(None) if self.standing.is_undoing => Err(Stop::Unwind),
             Ok(None) => self.turn(move |entry| entry.wait(name, signal, until_ms)).await,
             Err(stop) => Err(stop),
@@ -166,6 +192,11 @@ impl Task {
             Ok(StepEnd::TimeOver | StepEnd::Failed { .. }) => None,
             Err(stop) => self.stop(stop).await,
         }
+    }
+
+    /// Whether the task has to compensate a step that comes after this one. So a build has added this one.
+    fn must_get_past(&self, name: &str) -> bool {
+        self.standing.is_unwinding() && self.journal.ahead.iter().any(|owed| owed != name)
     }
 
     /// Takes a name into use, and returns what is stored under it (W7).
@@ -200,13 +231,14 @@ impl Task {
         (part, name): (Part, &str),
         terms: Terms,
         code: Code<'_>,
-        has_undo: bool,
+        role: Role,
     ) -> Result<StepEnd, Stop> {
+        let Role { has_undo, outlasts_cancel, .. } = role;
         let (attempts, must_succeed, own) =
             (self.standing.attempts, matches!(part, Part::Undo), name.to_owned());
-        let affects_compensations = has_undo || !self.undos.is_empty();
+        let affects_compensations = has_undo || !self.undos.is_empty() || !self.journal.ahead.is_empty();
         let (tries, first_pause_ms) = (terms.tries, millis(terms.first_pause));
-        let policy = Policy { tries, first_pause_ms, affects_compensations, must_succeed };
+        let policy = Policy { tries, first_pause_ms, affects_compensations, must_succeed, outlasts_cancel };
         if attempts.count > tries {
             return self.turn(move |entry| entry.exhaust(own, policy)).await;
         }
@@ -232,12 +264,12 @@ impl Task {
             number: attempts.count,
             has_failed_before: attempts.has_failed_before(),
             limit: terms.limit,
-            is_interruptible: !has_undo && !must_succeed,
+            is_interruptible: !has_undo && !must_succeed && !outlasts_cancel,
         };
         match trial.run(code).await? {
             Tried::Value(json) => {
                 let end = StepEnd::Value(json);
-                self.turn(move |entry| entry.store(part, own, end.clone(), has_undo).map(|()| end)).await
+                self.turn(move |entry| entry.store(part, own, end.clone(), role).map(|()| end)).await
             }
             Tried::Unstorable(why) => {
                 self.turn(move |entry| Err(entry.pause_after_effect(own, format!("its result {why}")))).await
@@ -268,7 +300,8 @@ impl<'a, T: RowValue> NewStep<'a, T> {
         self
     }
 
-    /// The task cannot be cancelled once this step has begun. Use it for an effect that has no compensation.
+    /// Makes the step a point of no return, for an effect that has no compensation. Once it has begun, the task cannot be
+    /// cancelled. Once it has succeeded, a failure of the task compensates no step before it.
     pub fn no_return(mut self) -> Self {
         self.any.terms.no_return = true;
         self
@@ -304,44 +337,70 @@ impl<'a, T: RowValue> IntoFuture for NewStep<'a, T> {
 impl<'a> AnyStep<'a> {
     /// Returns the task, the step's name and its result.
     fn run(self) -> BoxFuture<'a, TaskResult<(&'a mut Task, String, String)>> {
-        let Self { task, name, terms, code, undo } = self;
+        let Self { task, name, terms, code, undo, is_unit } = self;
         Box::pin(async move {
-            let json = match task.end_of(&name, terms, code, undo.is_some()).await {
-                Ok(StepEnd::Value(json)) => json,
-                Ok(StepEnd::Failed { why, may_have_run }) => {
-                    return Err(TaskError { why: format!("step {name:?} failed: {why}"), may_have_run });
-                }
-                Ok(StepEnd::TimeOver) => task.stop(unreadable(&name, "it was a sleep or a wait")).await,
+            let _in_call = task.whereabouts.enter();
+            let (end, is_owed) = match task.end_of(&name, terms, code, (undo.is_some(), is_unit)).await {
+                Ok(ended) => ended,
                 Err(stop) => task.stop(stop).await,
             };
-            match undo.map(|undo| undo(&json)).transpose() {
+            let json = match end {
+                StepEnd::Value(json) => json,
+                StepEnd::Failed { why, may_have_run } => {
+                    task.note_passed(&name);
+                    return Err(TaskError { why: format!("step {name:?} failed: {why}"), may_have_run });
+                }
+                StepEnd::TimeOver => task.stop(unreadable(&name, "it was a sleep or a wait")).await,
+            };
+            match undo.filter(|_| is_owed).map(|undo| undo(&json)).transpose() {
                 Ok(undo) => task.undos.extend(undo.map(|code| (name.clone(), terms, code))),
                 Err(why) => task.stop(unreadable(&name, &why)).await,
             }
+            task.note_passed(&name);
             Ok((task, name, json))
         })
     }
 }
 
 impl Task {
+    /// Also returns whether the step is one to compensate, if it has a compensation.
     async fn end_of(
         &mut self,
         name: &str,
         terms: Terms,
         code: Code<'_>,
-        has_undo: bool,
-    ) -> Result<StepEnd, Stop> {
+        (has_undo, is_unit): (bool, bool),
+    ) -> Result<(StepEnd, bool), Stop> {
+        let Standing { is_cancelled, is_undoing, no_return_at, .. } = self.standing;
+        let number = self.journal.steps.get(name).map(|row| row.number);
         if let Some(end) = self.stored(name)? {
-            return Ok(end);
+            return Ok((end, number >= Some(no_return_at)));
         }
-        if self.standing.is_undoing || (self.standing.is_cancelled && !has_undo) {
+        let must_get_past = self.must_get_past(name);
+        if must_get_past && is_unit && number.is_none() {
+            return Ok((StepEnd::Value("null".into()), false));
+        }
+        // The function needs this step's result to reach a compensation, so it runs as if the cancel had come later.
+        let outlasts_cancel = must_get_past && !terms.no_return;
+        if is_undoing || (is_cancelled && !has_undo && !outlasts_cancel) {
             return Err(Stop::Unwind);
         }
+        let role = Role { has_undo, no_return: terms.no_return, outlasts_cancel };
         if has_undo || terms.no_return {
             let name = name.to_owned();
-            self.turn(move |entry| entry.announce(&name, has_undo, terms.no_return)).await?;
+            self.turn(move |entry| entry.announce(&name, role)).await?;
         }
-        self.attempt((Part::Step, name), terms, code, has_undo).await
+        let end = self.attempt((Part::Step, name), terms, code, role).await?;
+        if self.standing.no_return_at != no_return_at {
+            self.undos.clear();
+            self.journal.ahead.clear();
+        }
+        Ok((end, true))
+    }
+
+    fn note_passed(&mut self, name: &str) {
+        self.journal.ahead.remove(name);
+        self.whereabouts.note_behind(!self.journal.ahead.is_empty());
     }
 }
 

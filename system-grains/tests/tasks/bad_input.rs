@@ -87,10 +87,43 @@ async fn a_step_that_its_function_drops_does_not_lose_its_compensation() {
 async fn no_step_begins_after_a_cancel_that_came_between_two() {
     let (cluster, _) = start(1).await;
     cluster.get::<Order>(1).start_odd("order".into(), "dawdles".into()).await.unwrap();
-    pass(SECOND).await;
+    pass(SECOND * 49 / 10).await;
     assert_eq!(cluster.get::<Order>(1).cancel("order".into()).await, Ok(true));
     assert_eq!(
         (task(&cluster).finish().await.state, coins(&cluster).await),
         (TaskState::Cancelled, [100, 0, 0])
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_ends_a_function_that_hangs_outside_of_steps() {
+    let (cluster, _) = start(1).await;
+    cluster.get::<Order>(1).start_odd("order".into(), "hangs between".into()).await.unwrap();
+    pass(20 * SECOND).await;
+    assert_eq!(coins(&cluster).await, [99, 1, 0]);
+    assert_eq!(cluster.get::<Order>(1).cancel("order".into()).await, Ok(true));
+    assert_eq!(
+        (task(&cluster).finish().await.state, coins(&cluster).await),
+        (TaskState::Cancelled, [100, 0, 0])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_of_another_type_is_reported_and_a_cancel_or_a_right_one_still_counts() {
+    for (cancels, state, left) in
+        [(true, TaskState::Cancelled, [100, 0, 0]), (false, TaskState::Done, [90, 0, 10])]
+    {
+        let (cluster, _) = start(1).await;
+        let order = cluster.get::<Order>(1);
+        let id = order.place(10).await.unwrap();
+        order.approve_in_words().await.unwrap();
+        let stuck = task(&cluster).finish().await;
+        assert_eq!(stuck.state, TaskState::Stuck);
+        assert_says(stuck.error, "has a value of another type; send one that fits");
+        match cancels {
+            true => assert_eq!(order.cancel("order".into()).await, Ok(true)),
+            false => order.approve(id, true).await.unwrap(),
+        }
+        assert_eq!((task(&cluster).finish().await.state, coins(&cluster).await), (state, left));
+    }
 }

@@ -50,6 +50,16 @@ build!(with_a_new_step, travel(task, _coins: u64) {
     task.sleep("wait", DAY).await;
     ask(task, "fly").await.map(drop)
 });
+build!(with_a_new_notice, travel(task, _coins: u64) {
+    task.step("notify", async |step| Outside::ask(&step, "notify").await).await?;
+    task.sleep("think", DAY).await;
+    ask(task, "book").await?;
+    ask(task, "fly").await.map(drop)
+});
+build!(with_a_bug, travel(task, _coins: u64) {
+    ask(task, "book").await?;
+    panic!("between steps")
+});
 build!(without_its_step, travel(task, _coins: u64) {
     task.sleep("wait", DAY).await;
     Ok(())
@@ -107,9 +117,38 @@ async fn w11_a_build_that_cannot_go_on_leaves_the_task_waiting_and_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancel_skips_no_compensation_that_lies_behind_a_new_step() {
+async fn a_cancel_runs_a_new_step_whose_result_it_needs_to_reach_a_compensation() {
     let (mut cluster, outside) = after_the_first_step().await;
     deploy(&mut cluster, with_a_new_step::grains(&outside)).await;
+    outside.fail("insure", 1, StepError::retry("busy"));
+    trip(&cluster).cancel(false).await.unwrap();
+    assert_eq!(trip(&cluster).finish().await.state, TaskState::Cancelled);
+    assert_eq!(outside.attempts(), ["book", "insure", "insure", "undo", "undo"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_skips_a_new_sleep_and_a_new_step_without_a_result() {
+    let (mut cluster, outside) = after_the_first_step().await;
+    deploy(&mut cluster, with_a_new_notice::grains(&outside)).await;
+    trip(&cluster).cancel(false).await.unwrap();
+    assert_eq!(trip(&cluster).finish().await.state, TaskState::Cancelled);
+    assert_eq!(outside.attempts(), ["book", "undo"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_compensates_a_task_that_is_stuck_after_its_steps() {
+    let (mut cluster, outside) = after_the_first_step().await;
+    deploy(&mut cluster, with_a_bug::grains(&outside)).await;
+    assert_says(trip(&cluster).finish().await.error, "between steps");
+    trip(&cluster).cancel(false).await.unwrap();
+    assert_eq!(trip(&cluster).finish().await.state, TaskState::Cancelled);
+    assert_eq!(outside.attempts(), ["book", "undo"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_skips_no_compensation_that_a_build_has_lost() {
+    let (mut cluster, outside) = after_the_first_step().await;
+    deploy(&mut cluster, without_its_step::grains(&outside)).await;
     trip(&cluster).cancel(false).await.unwrap();
     assert_says(trip(&cluster).finish().await.error, "does not reach the compensation of step");
     deploy(&mut cluster, first::grains(&outside)).await;

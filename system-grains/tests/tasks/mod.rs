@@ -4,6 +4,7 @@ mod bad_input;
 mod builds;
 mod cancelling;
 mod controls;
+mod erasure;
 mod faults;
 mod shop;
 mod steps;

@@ -13,6 +13,8 @@ pub const LINE: Signal<String> = Signal::new("line");
 pub const BUYER: u64 = 1;
 pub const ESCROW: u64 = 2;
 pub const SELLER: u64 = 3;
+/// The grain fails to take this result until it has heard `relent`.
+const UNWELCOME: u64 = 13;
 
 #[derive(Grain)]
 pub struct Account {
@@ -31,6 +33,10 @@ impl Account {
     async fn pay(&mut self, ctx: &Ctx<Self>, to: u64, coins: u64) -> CallResult<()> {
         *self.coins = self.coins.checked_sub(coins).ok_or("too few coins")?;
         ctx.get::<Account>(to).credit(coins).await.map_err(|error| PlatformError::from(error).into())
+    }
+
+    async fn require(&self, coins: u64) -> Result<(), String> {
+        if *self.coins >= coins { Ok(()) } else { Err("too few coins".into()) }
     }
 
     async fn coins(&self) -> u64 {
@@ -92,6 +98,12 @@ pub async fn transfer(step: Step, name: &str, (from, to): (u64, u64), coins: u64
     Outside::ask(&step, name).await
 }
 
+/// Moves one coin into escrow, with a compensation.
+async fn hold(task: &mut Task, name: &'static str) -> TaskResult<()> {
+    let hold = task.step(name, |step| transfer(step, name, (BUYER, ESCROW), 1));
+    hold.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 1)).await
+}
+
 #[derive(Grain)]
 #[grain(options = GrainOptions::default().idle_after(10 * SECOND).history(DAY))]
 pub struct Order {
@@ -132,15 +144,40 @@ impl Order {
     async fn odd(task: &mut Task, how: String) -> TaskResult<u64> {
         match &*how {
             "twice" => {
-                let hold = task.step("hold", |step| transfer(step, "hold", (BUYER, ESCROW), 1));
-                hold.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 1)).await?;
+                hold(task, "hold").await?;
                 let _ignored = task.step("hold", async |step| Outside::ask(&step, "second").await).await;
             }
             "dropped" => {
-                let hold = task.step("hold", |step| transfer(step, "hold", (BUYER, ESCROW), 1));
-                let hold = hold.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 1));
-                tokio::time::timeout(SECOND, hold).await.map_err(|_| "too slow")??;
+                tokio::time::timeout(SECOND, hold(task, "hold")).await.map_err(|_| "too slow")??;
             }
+            "fails late" | "fails after a rest" => {
+                hold(task, "hold").await?;
+                task.step("ship", async |step| Outside::ask(&step, "ship").await).no_return().await?;
+                hold(task, "tip").await?;
+                if how == "fails after a rest" {
+                    task.sleep("rest", DAY).await;
+                }
+                task.step("thank", async |_| Err::<(), _>("no address".into())).await?;
+            }
+            "reads first" => {
+                let pay = task.step("hold", async |step| {
+                    step.get::<Account>(BUYER).require(100).await?;
+                    transfer(step, "hold", (BUYER, ESCROW), 100).await
+                });
+                pay.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 100)).await?;
+            }
+            "overdraws" => {
+                let pay = task.step("hold", async |step| {
+                    Outside::ask(&step, "hold").await?;
+                    Ok(step.get::<Account>(BUYER).pay(ESCROW, 101).await?)
+                });
+                pay.undo(|step, ()| transfer(step, "refund", (ESCROW, BUYER), 101)).await?;
+            }
+            "hangs between" => {
+                hold(task, "hold").await?;
+                std::future::pending::<()>().await;
+            }
+            "unwelcome" => return Ok(UNWELCOME),
             "dawdles" => {
                 pass(5 * SECOND).await;
                 task.step("pay", |step| transfer(step, "pay", (BUYER, SELLER), 1)).await?;
@@ -229,6 +266,22 @@ impl Order {
         self.tasks.signal(ctx, &name, LINE, line)
     }
 
+    async fn approve_in_words(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        self.tasks.signal(ctx, "order", Signal::new("approval"), "yes".to_owned())
+    }
+
+    async fn relent(&mut self) {
+        self.heard.push("relent".into());
+    }
+
+    async fn expire_soon(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.expire_after(SECOND).await
+    }
+
+    async fn vanish(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.erase().await
+    }
+
     #[stream]
     async fn follow(&self, seen: u64) -> Page<TaskStatus, order::FollowArgs> {
         self.tasks.follow("order", seen, |seen| order::FollowArgs { seen })
@@ -244,8 +297,12 @@ impl Order {
 }
 
 impl Order {
-    async fn ended(&mut self, _: &Ctx<Self>, ended: Ended<u64>) {
+    async fn ended(&mut self, _: &Ctx<Self>, ended: Ended<u64>) -> Result<(), &'static str> {
+        if ended.outcome == TaskOutcome::Done(UNWELCOME) && !self.heard.iter().any(|it| it == "relent") {
+            return Err("not now");
+        }
         self.heard.push(format!("{:?}", ended.outcome));
+        Ok(())
     }
 }
 

@@ -204,3 +204,54 @@ async fn only_an_answer_to_its_request_settles_an_attempt_with_an_unknown_outcom
         assert_eq!(task(&cluster).finish().await.state, state);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_read_does_not_hide_the_payment_of_an_earlier_attempt() {
+    let (cluster, outside) = start(1).await;
+    outside.fail("hold", 1, StepError::unknown("no answer"));
+    cluster.get::<Order>(1).start_odd("order".into(), "reads first".into()).await.unwrap();
+    let paused = task(&cluster).finish().await;
+    assert_eq!((paused.state, coins(&cluster).await), (TaskState::Paused, [0, 100, 0]));
+    assert_says(paused.error, "may have taken effect");
+
+    cluster.get::<Order>(2).start_odd("order".into(), "reads first".into()).await.unwrap();
+    assert_eq!(cluster.task::<Order>(2, "order").finish().await.state, TaskState::Failed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_refusal_of_a_steps_only_call_settles_an_attempt_with_an_unknown_outcome() {
+    let (cluster, outside) = start(1).await;
+    outside.fail("hold", 1, StepError::unknown("no answer"));
+    cluster.get::<Order>(1).start_odd("order".into(), "overdraws".into()).await.unwrap();
+    assert_eq!(task(&cluster).finish().await.state, TaskState::Failed);
+    assert_eq!(outside.attempts(), ["hold", "hold"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_compensates_no_step_before_a_point_of_no_return_that_was_passed() {
+    for how in ["fails late", "fails after a rest"] {
+        let (cluster, outside) = start(1).await;
+        cluster.get::<Order>(1).start_odd("order".into(), how.into()).await.unwrap();
+        assert_eq!(task(&cluster).finish().await.error.as_deref(), Some("step \"thank\" failed: no address"));
+        assert_eq!(outside.attempts(), ["hold", "ship", "tip", "refund"]);
+        assert_eq!(coins(&cluster).await, [99, 1, 0]);
+    }
+    let (cluster, outside) = start(1).await;
+    outside.fail("ship", 1, StepError::refused("no stock"));
+    cluster.get::<Order>(1).start_odd("order".into(), "fails late".into()).await.unwrap();
+    assert_says(task(&cluster).finish().await.error, "no stock");
+    assert_eq!(coins(&cluster).await, [100, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_shows_that_its_grain_fails_to_take_the_outcome() {
+    let (cluster, _) = start(1).await;
+    cluster.get::<Order>(1).start_odd("order".into(), "unwelcome".into()).await.unwrap();
+    let late = eventually(async || task(&cluster).status().await.filter(|it| it.error.is_some())).await;
+    assert_eq!(late.state, TaskState::Ending);
+    assert_says(late.error, "its `then` may be failing");
+    cluster.get::<Order>(1).relent().await.unwrap();
+    task(&cluster).retry(false).await.unwrap();
+    let done = task(&cluster).finish().await;
+    assert_eq!((done.state, done.error), (TaskState::Done, None));
+}

@@ -150,14 +150,21 @@ impl Model<'_> {
     }
 
     fn has_its_effect(&self, life: &Life<'_>, position: usize) -> Verdict {
-        let count = |is_undo| {
+        let count = |position, is_undo| {
             let posted = Note::Posted(Stride { start: life.start.act, position, is_undo });
             self.history.notes.iter().filter(|(_, note)| *note == posted).count()
         };
-        let (effects, undos) = (count(false), count(true));
+        let (effects, undos) = (count(position, false), count(position, true));
+        let mut later = life.plan.stages.iter().enumerate().skip(position + 1);
+        let is_before_no_return = later.any(|(at, stage)| {
+            matches!(stage, Stage::Post { reversal: Reversal::NoReturn, .. }) && count(at, false) > 0
+        });
         let (rule, is_right) = match (life.plan.stages[position], life.endings.first()) {
             _ if effects.max(undos) > 1 => (Rule::StepOnce, false),
             (Stage::Post { .. }, Some(Ending::Done(_))) => (Rule::StepOnce, (effects, undos) == (1, 0)),
+            (Stage::Post { .. }, _) if is_before_no_return => {
+                (Rule::Compensation, (effects, undos) == (1, 0))
+            }
             (Stage::Post { reversal: Reversal::Undo, .. }, _) => (Rule::Compensation, effects == undos),
             (Stage::Post { .. }, _) => (Rule::Compensation, undos == 0),
             _ => (Rule::StepOnce, effects + undos == 0),

@@ -21,10 +21,12 @@ pub trait DataCtx {
     /// Ends the activation after this turn, and erases the grain's states, rows, messages and reminders. Once it has
     /// returned, that happens even if the node crashes. Calls that wait in its mailbox normally find a new grain. If
     /// another node or a fault comes between, calls reach the old one until it is erased, and their changes go with it.
+    ///
+    /// It is `Unavailable` while a stored task of the grain has a step to compensate. Cancel that, and erase in its `then`.
     fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>>;
 
     /// Has the grain erased when `time` has passed on the wall clock, active or not. Replaces an earlier expiry, and
-    /// returns when it is stored.
+    /// returns when it is stored. The erasure waits until the grain's stored tasks have ended.
     fn expire_after(&self, time: Duration) -> BoxFuture<'_, Result<(), PlatformError>>;
 
     /// Removes the grain's expiry, if it has one.
@@ -73,7 +75,7 @@ fn setting(
 
 async fn erase(held: Result<HeldGrain, ErrorKind>) -> Result<(), PlatformError> {
     let held = held?;
-    held.probe().await?;
+    held.probe(Expiry::FINAL).await?;
     held.set_expiry(Some(Expiry::FINAL)).await?;
     // The job waits for this turn. If it fails, the reminder repeats it.
     let (ordered, node, id) =

@@ -158,12 +158,13 @@ impl HeldGrain {
     }
 
     pub(super) async fn erase(self) -> Result<ErasedGrain, DataError> {
-        self.probe().await?;
+        self.probe(Expiry::FINAL).await?;
         self.remove_all().await
     }
 
     /// Comes before every step of an erasure that cannot be taken back.
-    pub(super) async fn probe(&self) -> Result<(), DataError> {
+    pub(super) async fn probe(&self, expiry: Expiry) -> Result<(), DataError> {
+        erase::spare_tasks(&self.stores, (&self.grain.id, Some(self.holder.token)), expiry).await?;
         Ok(erase::probe(&self.stores, self.held()).await?)
     }
 
@@ -187,10 +188,10 @@ impl HeldGrain {
     pub(super) async fn expire(self) -> Result<(), DataError> {
         let store = &**self.stores.named(DEFAULT)?;
         let stored = store.open(&self.grain.id, expiry::NAME, self.holder.token).await?;
-        if due(&stored, &self.grain.node)?.is_none() {
+        let Some(expiry) = due(&stored, &self.grain.node)? else {
             return Ok(erase::remove_void_tables(store, self.held()).await?);
-        }
-        self.probe().await?;
+        };
+        self.probe(expiry).await?;
         // Or a grain that is half erased could renew.
         expiry::write(store, self.held(), stored, Some(Expiry::FINAL)).await?;
         self.report_messages().await?;

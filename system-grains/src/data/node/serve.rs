@@ -13,8 +13,9 @@ use super::{
     requests::Request,
 };
 use crate::data::{
+    erase::spare_tasks,
     error::DataError,
-    expiry,
+    expiry::{self, Expiry},
     import::{
         piece::{ImportOptions, Outcome, Piece},
         plan::Plan,
@@ -35,7 +36,12 @@ pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, 
     }
     Ok(match NodeCall::decode(&request)? {
         Request::Names => NodeCall::encode(&super::names::declared(&grain.node, &grain.id)),
-        Request::Erase => NodeCall::encode(&order(&grain, HeldGrain::erase).await?),
+        Request::Erase => {
+            NodeCall::encode(&match spare_tasks(&stores, (&grain.id, None), Expiry::FINAL).await {
+                Ok(()) => order(&grain, HeldGrain::erase).await?,
+                Err(error) => Err(error),
+            })
+        }
         Request::History(query) => Box::pin(history::answer(&grain, &stores, query)).await?,
         Request::ImportWork(entries, options) => {
             let looked = work_without_token(&grain, &stores, &entries, options).await;
@@ -72,7 +78,9 @@ pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, 
 async fn expire(grain: &HostedGrain, stores: &Stores) -> Result<(), PlatformError> {
     let stored = stores.named(DEFAULT)?.look(&grain.id, expiry::NAME).await.map_err(DataError::from)?;
     // Without a time it goes on as well: the running turn may be about to store one.
-    due(&stored, &grain.node)?;
+    if let Some(expiry) = due(&stored, &grain.node)? {
+        spare_tasks(stores, (&grain.id, None), expiry).await?;
+    }
     Ok(order(grain, HeldGrain::expire).await??)
 }
 
