@@ -9,6 +9,7 @@ use millet_proto::admin::{
 use crate::{
     exit::Trouble,
     input::{name, shown},
+    listing::{Paging, type_and_key, with_token},
     output::{Answer, Column, col, wide},
     session::Session,
     text::{count, some, span, time},
@@ -82,9 +83,8 @@ pub struct Part {
     /// Only what is parked.
     #[arg(long)]
     parked: bool,
-    /// Goes on where a list has ended.
-    #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
-    token: String,
+    #[command(flatten)]
+    paging: Paging,
 }
 
 /// The messages of a write.
@@ -135,7 +135,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let ask = ShowInboxRequest {
                 name: Some(grain.clone()),
                 parked: part.parked,
-                token: part.token.clone(),
+                token: part.paging.token.clone(),
             };
             let page = session.read(inboxes.show_inbox(ask)).await?;
             Ok(with_token(
@@ -178,7 +178,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
 
 async fn list(session: &Session, of: &str, part: &Part) -> Result<Answer, Trouble> {
     let mut inboxes = session.inboxes().await?;
-    let mut all = ListInboxesResponse { inboxes: Vec::new(), next_token: part.token.clone() };
+    let mut all = ListInboxesResponse { inboxes: Vec::new(), next_token: part.paging.token.clone() };
     loop {
         let ask = ListInboxesRequest { parked: part.parked, token: all.next_token, ..list_request(of) };
         let page = session.read(inboxes.list_inboxes(ask)).await?;
@@ -203,16 +203,8 @@ impl Which {
 }
 
 fn list_request(of: &str) -> ListInboxesRequest {
-    let (ty, key) = of.split_once('/').map_or((of, None), |(ty, key)| (ty, Some(key.to_owned())));
-    ListInboxesRequest { r#type: ty.to_owned(), key, ..Default::default() }
-}
-
-fn with_token(answer: Answer, token: &str) -> Answer {
-    if token.is_empty() {
-        answer
-    } else {
-        answer.note(format!("there may be more: go on with --token {token}"))
-    }
+    let (ty, key) = type_and_key(of);
+    ListInboxesRequest { r#type: ty, key, ..Default::default() }
 }
 
 fn arguments(InboxMessage { arguments_json: json, arguments, .. }: &InboxMessage) -> String {

@@ -26,6 +26,7 @@ mod job;
 mod json;
 mod label;
 mod lease;
+mod listing;
 mod meta;
 mod new_file;
 mod node;

@@ -8,6 +8,7 @@ use millet_proto::admin::{
 
 use crate::{
     exit::Trouble,
+    listing::{Paging, Scope, type_and_key, with_token},
     output::{Answer, Column, col, wide},
     session::Session,
     text::{some, span},
@@ -28,15 +29,13 @@ pub enum Command {
         /// Only reminders of this name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// Goes on where a list has ended.
-        #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
-        token: String,
+        #[command(flatten)]
+        paging: Paging,
     },
     /// Has the parked and the failing reminders of a grain or of a type called again.
     Retry {
-        /// The full name of a type, or one of its grains.
-        #[arg(value_name = "TYPE[/KEY]")]
-        of: String,
+        #[command(flatten)]
+        scope: Scope,
         /// Only reminders of this name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -48,9 +47,8 @@ pub enum Command {
     },
     /// Removes the reminders of a grain or of a type, also if it is not hosted any more.
     Cancel {
-        /// The full name of a type, or one of its grains.
-        #[arg(value_name = "TYPE[/KEY]")]
-        of: String,
+        #[command(flatten)]
+        scope: Scope,
         /// Only reminders of this name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -85,16 +83,16 @@ fn grain(reminder: &ReminderState) -> String {
 }
 
 fn filter(of: &str, name: Option<&String>) -> Option<ReminderFilter> {
-    let (ty, key) = of.split_once('/').map_or((of, None), |(ty, key)| (ty, Some(key.to_owned())));
-    Some(ReminderFilter { r#type: ty.to_owned(), key, name: name.cloned() })
+    let (ty, key) = type_and_key(of);
+    Some(ReminderFilter { r#type: ty, key, name: name.cloned() })
 }
 
 pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let mut reminders = session.reminders().await?;
     match command {
-        Command::List { of, name, token } => {
+        Command::List { of, name, paging } => {
             let filter = filter(of.as_deref().unwrap_or_default(), name.as_ref());
-            let mut all = ListRemindersResponse { reminders: Vec::new(), next_token: token.clone() };
+            let mut all = ListRemindersResponse { reminders: Vec::new(), next_token: paging.token.clone() };
             loop {
                 let ask = ListRemindersRequest { filter: filter.clone(), token: all.next_token };
                 let part = session.read(reminders.list_reminders(ask)).await?;
@@ -106,19 +104,16 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             }
             all.reminders.sort_by_cached_key(|r| (grain(r), r.name.clone()));
             let answer = Answer::list(&all, &all.reminders, COLUMNS, grain);
-            Ok(match all.next_token.as_str() {
-                "" => answer,
-                token => answer.note(format!("there may be more: go on with --token {token}")),
-            })
+            Ok(with_token(answer, &all.next_token))
         }
-        Command::Retry { of, name, any_version, write } => {
+        Command::Retry { scope: Scope { of }, name, any_version, write } => {
             let options = write.options(session, "")?;
             let (id, filter) = (options.operation_id.clone(), filter(of, name.as_ref()));
             let ask = RetryRemindersRequest { filter, options: Some(options), any_version: *any_version };
             let answer = write.send(session, &id, reminders.retry_reminders(ask)).await?;
             Ok(write.answer(&answer, answer.result.as_ref(), of))
         }
-        Command::Cancel { of, name, write, confirmation } => {
+        Command::Cancel { scope: Scope { of }, name, write, confirmation } => {
             let which =
                 name.as_ref().map_or("all reminders".into(), |name| format!("the reminders {name:?}"));
             confirmation.ask(&write.once, &format!("Cancel {which} of {of:?}"))?;

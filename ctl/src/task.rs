@@ -9,6 +9,7 @@ use millet_proto::admin::{
 use crate::{
     exit::{Exit, Trouble},
     input::{name, shown},
+    listing::{Paging, Scope, type_and_key, with_token},
     output::{Answer, Column, Grid, col, fields, wide},
     session::Session,
     text::{clean, some, time},
@@ -27,15 +28,13 @@ const VALUE_CHARS: usize = 2_000;
 pub enum Command {
     /// The tasks of a grain or of a type. No grain is activated.
     List {
-        /// The full name of a type, or one of its grains.
-        #[arg(value_name = "TYPE[/KEY]")]
-        of: String,
+        #[command(flatten)]
+        scope: Scope,
         /// Only tasks in these states, as in paused,stuck.
         #[arg(long, value_name = "STATE", value_delimiter = ',')]
         state: Vec<String>,
-        /// Goes on where a list has ended.
-        #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
-        token: String,
+        #[command(flatten)]
+        paging: Paging,
     },
     /// A task's steps, attempts, last error, progress and result. Only -o json shows long values whole.
     Show(Which),
@@ -110,7 +109,9 @@ const STEPS: &[Column<StoredStep>] = &[
 
 pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let (change, is_cancel, force) = match command {
-        Command::List { of, state, token } => return list(session, of, state, token).await,
+        Command::List { scope, state, paging } => {
+            return list(session, &scope.of, state, &paging.token).await;
+        }
         Command::Show(which) => return show(session, which).await,
         Command::Retry { change, force } => (change, false, *force),
         Command::Cancel { change, force } => (change, true, *force),
@@ -140,8 +141,8 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
 }
 
 async fn list(session: &Session, of: &str, states: &[String], token: &str) -> Result<Answer, Trouble> {
-    let (ty, key) = of.split_once('/').map_or((of, None), |(ty, key)| (ty, Some(key.to_owned())));
-    let filter = ListTasksRequest { r#type: ty.into(), key, states: states.into(), token: String::new() };
+    let (ty, key) = type_and_key(of);
+    let filter = ListTasksRequest { r#type: ty, key, states: states.into(), token: String::new() };
     let (mut tasks, mut all) =
         (session.tasks().await?, ListTasksResponse { next_token: token.into(), ..Default::default() });
     for _ in 0..PAGES {
@@ -161,10 +162,7 @@ async fn list(session: &Session, of: &str, states: &[String], token: &str) -> Re
             format!("grains with tasks that this node's build cannot read: {count}; the first: {first}");
         answer = answer.note(note).exit(Exit::Unknown);
     }
-    Ok(match all.next_token.as_str() {
-        "" => answer,
-        token => answer.note(format!("there may be more: go on with --token {token}")),
-    })
+    Ok(with_token(answer, &all.next_token))
 }
 
 async fn show(session: &Session, which: &Which) -> Result<Answer, Trouble> {

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     exit::{Exit, Trouble},
+    listing::type_and_key,
     new_file::NewFile,
     output::{self, Answer, Done},
     progress::{Progress, patiently},
@@ -136,7 +137,7 @@ impl Export {
             subjects.extend(kinds.into_iter().map(|kind| kind.r#type));
             subjects.retain(|ty| has_work || !CLUSTER_TYPES.contains(&ty.as_str()));
         }
-        subjects.retain(|of| !has_work || work::type_and_key(of).0 != REMINDERS);
+        subjects.retain(|of| !has_work || type_and_key(of).0 != REMINDERS);
         Ok(subjects)
     }
 }
@@ -154,7 +155,7 @@ impl Sum {
         write: work::Sink<'_>,
         show: &mut dyn FnMut(&str),
     ) -> Result<(), Trouble> {
-        let (mut data, (ty, key)) = (session.data().await?, work::type_and_key(of));
+        let (mut data, (ty, key)) = (session.data().await?, type_and_key(of));
         let operation_id = Once::default().id(session)?;
         let mut ask = ExportDataRequest { r#type: ty, key, token: String::new(), operation_id };
         loop {

@@ -110,6 +110,13 @@ pub(super) struct Sum {
     work: Option<work::Imported>,
 }
 
+impl Sum {
+    /// A type whose stored tasks the import would overwrite. Only a dry run tells.
+    pub(super) fn type_with_rewound_tasks(&self) -> Option<&str> {
+        self.rewound.iter().find_map(|state| state.strip_suffix(TASKS)?.strip_suffix(' '))
+    }
+}
+
 impl Import {
     /// An import of a whole file, which replaces any other value if it `prevails`.
     pub(super) fn of(file: PathBuf, prevails: bool, unread: bool) -> Self {
@@ -146,7 +153,7 @@ impl Import {
                 return Err(Trouble::new(Exit::Conflict, what, next));
             }
         }
-        self.guard_tasks(&sum.rewound)?;
+        self.guard_tasks(&sum)?;
         if !sum.rewound.is_empty() {
             let states = clean(&Vec::from_iter(sum.rewound.iter().cloned()).join(", "));
             tell(&format!("warning: this sets back what should never go back: {states}"));
@@ -204,10 +211,8 @@ impl Import {
     }
 
     /// A finished step runs again only if the operator has asked for that (W11).
-    fn guard_tasks(&self, rewound: &BTreeSet<String>) -> Result<(), Trouble> {
-        let Some(ty) = rewound.iter().find_map(|state| state.strip_suffix(TASKS)?.strip_suffix(' ')) else {
-            return Ok(());
-        };
+    fn guard_tasks(&self, sum: &Sum) -> Result<(), Trouble> {
+        let Some(ty) = sum.type_with_rewound_tasks() else { return Ok(()) };
         if !self.rewind {
             let what =
                 format!("--overwrite would set tasks of {ty} back, and their finished steps would run again");

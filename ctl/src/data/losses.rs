@@ -2,8 +2,8 @@
 
 use clap::Args;
 use millet_proto::admin::{
-    EraseGrainRequest, ExportDataRequest, GrainName, ListInboxesRequest, ListRemindersRequest,
-    ReminderFilter, WriteOptions,
+    EraseGrainRequest, ExportDataRequest, GrainName, InboxMessage, ListInboxesRequest, ListRemindersRequest,
+    ReminderFilter, ShowInboxRequest, WriteOptions,
 };
 use serde_json::Value;
 use tonic::Code;
@@ -18,6 +18,8 @@ use crate::{
 
 /// One grain of this type is one subscription to one partition. Its key begins with the topic and a colon.
 const FEED: &str = "millet.TopicFeed";
+/// The method by which a grain's tasks get their alarms and outcomes.
+const TASKS_METHOD: &str = "millet_tasks";
 /// Work of a hosted type that is due for so long is taken to be failing.
 const LATE_MS: u64 = 5_000;
 
@@ -30,7 +32,7 @@ pub(super) struct Accepted {
     /// Ends the old grains' subscriptions to topics. The new grains must subscribe again.
     #[arg(long)]
     drop_subscriptions: bool,
-    /// Accepts that a message or reminder that was tried already makes its `#[once]` calls again.
+    /// Accepts that a message, reminder or step that was tried already makes its `#[once]` calls again.
     #[arg(long)]
     rerun_calls: bool,
 }
@@ -42,6 +44,8 @@ pub(super) struct Renamed<'a> {
     pub(super) has_history: bool,
     /// Of `#[once]` methods.
     pub(super) has_answers: bool,
+    /// The key of a grain with a task whose step may have taken effect.
+    pub(super) tried_step: Option<String>,
     /// Whether the cluster has stored any. If not, no node may be there to list them.
     pub(super) has_reminders: bool,
 }
@@ -79,9 +83,13 @@ impl Accepted {
 }
 
 impl Renamed<'_> {
-    /// Names a message or reminder whose calls may get other ids (T14). Tries are not stored, so this is any of the type
+    /// Names a step, message or reminder whose calls may get other ids (T14). Tries are not stored, so this is any of the type
     /// that is due or parked. If the type has stored answers, it is also any failing one that may have called it.
     async fn tried_work(&self, session: &Session) -> Result<Option<String>, Trouble> {
+        if let Some(key) = &self.tried_step {
+            let name = GrainName { r#type: self.old.into(), key: key.clone() };
+            return Ok(Some(format!("a step of a task of {}", shown(Some(&name)))));
+        }
         let scope = if self.has_answers { "" } else { self.old };
         let mut ask = ListInboxesRequest { r#type: scope.into(), ..Default::default() };
         let mut inboxes = session.inboxes().await?;
@@ -90,7 +98,9 @@ impl Renamed<'_> {
             for inbox in page.inboxes {
                 let (name, late_ms) =
                     (inbox.name.unwrap_or_default(), (inbox.due > 0).then_some(inbox.late_ms));
-                if self.may_be_tried(&name.r#type, inbox.parked > 0, late_ms) {
+                if self.may_be_tried(&name.r#type, inbox.parked > 0, late_ms)
+                    && !has_only_alarms(session, &name).await?
+                {
                     return Ok(Some(format!("a message to {}", shown(Some(&name)))));
                 }
             }
@@ -123,6 +133,36 @@ impl Renamed<'_> {
     /// An interrupted rename has left paused work under the new name, which looks parked.
     fn may_be_tried(&self, ty: &str, has_failed: bool, late_ms: Option<u64>) -> bool {
         ty != self.new && (has_failed || late_ms.is_some_and(|ms| ty == self.old || ms >= LATE_MS))
+    }
+}
+
+/// Whether this exported row of a grain's tasks shows a step without an end, of which an attempt may have taken effect.
+pub(super) fn is_tried_step(line: &str) -> bool {
+    let line: Value = serde_json::from_str(line).unwrap_or_default();
+    let (attempts, step) = (&line["value"]["head"]["attempts"], &line["value"]["step"]);
+    [&attempts["under_way"], &attempts["unsure_since_ms"], &step["open_since_ms"]]
+        .iter()
+        .any(|set| !set.is_null())
+}
+
+/// Whether the grain's due and parked messages are all alarms of its tasks. The turn of an alarm makes no call.
+async fn has_only_alarms(session: &Session, grain: &GrainName) -> Result<bool, Trouble> {
+    let is_alarm = |message: &InboxMessage| {
+        let says_alarm = |arguments: &[u8]| String::from_utf8_lossy(arguments).contains("alarm");
+        message.method == TASKS_METHOD
+            && (says_alarm(message.arguments_json.as_bytes()) || says_alarm(&message.arguments))
+    };
+    let mut ask = ShowInboxRequest { name: Some(grain.clone()), ..Default::default() };
+    let mut inboxes = session.inboxes().await?;
+    loop {
+        let page = session.read(inboxes.show_inbox(ask.clone())).await?;
+        if !page.messages.iter().all(|message| message.state == "timed" || is_alarm(message)) {
+            return Ok(false);
+        }
+        ask.token = page.next_token;
+        if ask.token.is_empty() {
+            return Ok(true);
+        }
     }
 }
 

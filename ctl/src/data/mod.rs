@@ -18,6 +18,7 @@ use millet_proto::admin::{
 use crate::{
     exit::Trouble,
     input::{name, shown},
+    listing::{Paging, with_token},
     output::{Answer, Column, Done, col},
     session::Session,
     write::{Confirmation, Write},
@@ -34,9 +35,8 @@ pub enum Command {
         /// At most so many grains.
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,
-        /// Goes on where a list has ended.
-        #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
-        token: String,
+        #[command(flatten)]
+        paging: Paging,
     },
     /// Writes states, tables, reminders and messages as JSON Lines. No grain is activated.
     Export(export::Export),
@@ -64,7 +64,7 @@ const COLUMNS: &[Column<StoredGrain>] =
 
 pub(crate) async fn run(command: &Command, session: &Session) -> Result<Done, Trouble> {
     Ok(match command {
-        Command::List { of, limit, token } => list(session, of, *limit, token).await?.into(),
+        Command::List { of, limit, paging } => list(session, of, *limit, &paging.token).await?.into(),
         Command::Export(export) => export.run(session).await?,
         Command::Import(import) => import.run(session).await?.into(),
         Command::Rename(rename) => rename.run(session).await?.into(),
@@ -95,8 +95,5 @@ async fn list(session: &Session, ty: &str, mut left: u32, token: &str) -> Result
     }
     let answer = Answer::list(&all, &all.grains, COLUMNS, |grain| shown(grain.name.as_ref()));
     let answer = export::without(answer, &all.skipped_stores);
-    Ok(match all.next_token.as_str() {
-        "" => answer,
-        token => answer.note(format!("there may be more: go on with --token {token}")),
-    })
+    Ok(with_token(answer, &all.next_token))
 }

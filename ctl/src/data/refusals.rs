@@ -12,9 +12,9 @@ use prost::bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::work::type_and_key;
 use crate::{
     exit::{Exit, Trouble},
+    listing::type_and_key,
     output::{Answer, Column, Grid, col},
     progress::{Progress, patiently},
     session::Session,

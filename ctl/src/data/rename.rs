@@ -17,8 +17,8 @@ use serde_json::json;
 use super::{
     export::Export,
     import::Import,
-    lines::{Grains, Head},
-    losses::{Accepted, Renamed, end_subscriptions},
+    lines::{Grains, Head, TASKS},
+    losses::{Accepted, Renamed, end_subscriptions, is_tried_step},
 };
 use crate::{
     exit::{Exit, Trouble},
@@ -72,6 +72,8 @@ struct Seen {
     keys: BTreeSet<String>,
     /// Of `#[once]` methods.
     has_answers: bool,
+    /// The key of a grain with a task whose step may have taken effect.
+    tried_step: Option<String>,
     /// The highest era of reminders, with its origin as the file has it.
     era: Option<(u64, String)>,
 }
@@ -84,12 +86,14 @@ impl Rename {
         let (roots, ask) = (checked.reminder_roots, RenameTypeRequest { revision: checked.revision, ..ask });
         let file_of = |number: usize| self.via.join(format!("{}.{number}.jsonl", self.new));
         let number = 1 + (1..).take_while(|number| file_of(*number).exists()).count();
-        let Seen { keys, has_answers, era } = self.export(session, &file_of(number), &roots).await?;
+        let Seen { keys, has_answers, tried_step, era } =
+            self.export(session, &file_of(number), &roots).await?;
         let renamed = Renamed {
             old: &self.old,
             new: &self.new,
             has_history: checked.has_history,
             has_answers,
+            tried_step,
             has_reminders: era.is_some(),
         };
         let (keys, feeds) = (Vec::from_iter(keys), self.accepted.check(session, &renamed).await?);
@@ -171,6 +175,9 @@ impl Rename {
             ));
         }
         seen.has_answers |= head.table.as_deref() == Some("millet.requests") && head.rows != Some(0);
+        if seen.tried_step.is_none() && head.table.as_deref() == Some(TASKS) && is_tried_step(line) {
+            seen.tried_step = Some(head.grain().1);
+        }
         seen.keys.insert(head.grain().1);
         let rest = line.strip_prefix(&format!(r#"{{"type":"{}""#, self.old)).ok_or_else(unreadable)?;
         let rest = match origin.zip(rest.rsplit_once(r#","origin":"#)) {
@@ -185,6 +192,16 @@ impl Rename {
     async fn import(&self, session: &Session, import: &Import, dry_run: bool) -> Result<u64, Trouble> {
         let file = import.open()?;
         let sum = import.states(session, &file, dry_run).await?;
+        if let Some(ty) = sum.type_with_rewound_tasks() {
+            let what = format!(
+                "--prefer old would set tasks of {ty} back, and their finished steps would run again"
+            );
+            let next = format!(
+                "use --prefer new; or, if `milletctl task list {ty}` shows no copies of the old tasks, let those end and \
+                 remove them with `milletctl grain state clear {ty}/KEY {TASKS} --any-version`"
+            );
+            return Err(Trouble::new(Exit::Conflict, what, next));
+        }
         if sum.kept > 0 && self.prefer.is_none() {
             let what = format!(
                 "other values are stored for {} under the new name; the first: {}",

@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 use super::lines::{Lines, Part, Source, consume};
 use crate::{
     exit::Trouble,
+    listing::type_and_key,
     progress::{Progress, patiently},
     session::Session,
     text::count,
@@ -100,9 +101,4 @@ pub(super) async fn import(
         progress.show(&format!("{verb} reminders and messages in {}", lines.progress()));
     }
     Ok(sum)
-}
-
-/// Splits `TYPE[/KEY]`.
-pub(super) fn type_and_key(of: &str) -> (String, Option<String>) {
-    of.split_once('/').map_or((of.into(), None), |(ty, key)| (ty.into(), Some(key.into())))
 }

@@ -81,6 +81,13 @@ impl Realm {
     async fn erasure_leaves_nothing(&self, trip: u64) {
         self.set_out(3, trip, DAY_MS).await;
         self.run("data export game.Caravan/3 --to erased", 0, "").await;
+        self.nodes[1].get::<CaravanService>(3).plan(0, 1, false).await.expect("started");
+        for (name, flag) in [("wait", ""), ("sleep", " --force")] {
+            self.run("data erase game.Caravan/3", 1, &format!("{name:?} of game.Caravan/3 has a step to"))
+                .await;
+            self.run(&format!("task cancel game.Caravan/3 {name}{flag}"), 0, "").await;
+            self.until_task(&format!("game.Caravan/3 {name}"), "cancelled").await;
+        }
         self.run("data erase game.Caravan/3", 0, "removed").await;
         for typed in ["task list game.Caravan/3", "inbox list game.Caravan/3"] {
             self.run(typed, 0, "nothing found").await;
@@ -90,7 +97,15 @@ impl Realm {
         assert!(refused.to_string().contains("does not exist"), "{refused}");
         self.run("data import erased --replace", 0, "stored tasks are left out").await;
         self.run("task list game.Caravan/3", 0, "nothing found").await;
-        assert_eq!([effects(trip), effects(trip + 1)], ["load"; 2]);
+        assert_eq!([effects(trip), effects(trip + 1)], ["load unload", "load"]);
+    }
+
+    /// Replaces the worker by one that hosts only the new name. Returns the command that renames.
+    async fn deploy_convoys(&mut self) -> String {
+        self.stop(1).await;
+        self.add_with("", NodeBuilder::grain::<Convoy>).await;
+        let host = self.nodes[1].addresses().admin.expect("listens");
+        format!("data rename game.Caravan game.Convoy --via via --admin {host}")
     }
 
     async fn operators_retry_and_cancel(&self, trip: u64) {
@@ -200,7 +215,7 @@ async fn carry(database: &str, trip: u64) {
     realm.stop(1).await;
     realm.add_with(database, NodeBuilder::grain::<Convoy>).await;
     let host = realm.nodes[1].addresses().admin.expect("listens");
-    // The alarm may be due by now, and a rename takes every due message for one that has been tried.
+    // The nap may have ended just before the stop, so that an outcome is due.
     let rename = format!("data rename game.Caravan game.Convoy --via via --rerun-calls --admin {host}");
     realm.run(&rename, 0, "moved").await;
     realm.nodes[1].get::<ConvoyService>(2).go("wait".into()).await.expect("it waits");
@@ -237,4 +252,44 @@ async fn operators_list_retry_and_cancel_tasks_in_the_built_in_store() {
 async fn operators_list_retry_and_cancel_tasks_in_postgres() {
     let Some(server) = Server::start_with(&["fsync=on"]) else { return };
     operate(&server.url(), 400).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn w11_a_rename_sets_no_task_back_and_takes_no_alarm_for_a_tried_message() {
+    let mut realm = Realm::with_caravans("").await;
+    realm.set_out(2, 500, DAY_MS).await;
+    realm.start_trip(1, "short", 502, Some(0)).await;
+    realm.until_task("game.Caravan/1 short", "done").await;
+    let other = realm.run("data export game.Caravan/1", 0, "").await;
+    let rename = realm.deploy_convoys().await;
+    // The alarm that has watched the run comes due, unless it has rung before the stop.
+    let is_due = async || {
+        let listed = json(&realm.run("inbox list game.Caravan/1 -o json", 0, "").await);
+        let timed = &listed["inboxes"][0]["timed"];
+        timed.is_null() || timed.to_string().trim_matches('"') == "0"
+    };
+    until_async("the alarm is due", is_due, LIMIT).await;
+    realm.run(&format!("{rename} --dry-run"), 0, "would move").await;
+
+    let tasks = Vec::from_iter(other.lines().filter(|line| line.contains("millet.tasks"))).join("\n");
+    let tasks = tasks.replace(r#""game.Caravan","key":"1""#, r#""game.Convoy","key":"2""#);
+    fs::write(realm.dir.path().join("other"), tasks).unwrap();
+    realm.run("data import other", 0, "1 grain written").await;
+    realm.run(&format!("{rename} --prefer old"), 6, "would set tasks of game.Convoy back").await;
+    realm.run("grain state clear game.Convoy/2 millet.tasks --any-version", 0, "").await;
+    realm.run(&format!("{rename} --prefer old"), 0, "moved 2 grains").await;
+    realm.until_task("game.Convoy/2 wait", "waiting").await;
+    realm.stop(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn w11_a_rename_names_a_step_that_may_have_taken_effect() {
+    let mut realm = Realm::with_caravans("").await;
+    trips().entry(600).or_default().is_blocked = true;
+    realm.start_trip(1, "lost", 600, Some(0)).await;
+    realm.until_task("game.Caravan/1 lost", "paused").await;
+    let rename = realm.deploy_convoys().await;
+    realm.run(&rename, 6, "a step of a task of game.Caravan/1 may have been tried").await;
+    realm.run(&format!("{rename} --rerun-calls"), 0, "moved 1 grain").await;
+    realm.stop(0).await;
 }
