@@ -60,6 +60,8 @@ pub struct Directory {
     pub(crate) census: Census,
     /// Makes random placement differ between nodes, and from one probe to the next.
     pub(crate) salt: AtomicU64,
+    /// Of the types that this build places by round robin.
+    pub(crate) rotations: Mutex<BTreeMap<GrainType, millet_placement::Rotation>>,
     pub(crate) residents: RwLock<Option<Arc<dyn Residents>>>,
     /// Every call reads the session and the view, so a read of either writes no shared memory.
     session: ArcSwapOption<SessionLease>,
@@ -120,6 +122,7 @@ impl Directory {
             known: config.types.iter().map(hosted).chain(known).collect(),
             census: Census::default(),
             salt: AtomicU64::new(config.node.0),
+            rotations: Mutex::default(),
             deps,
             node: config.node,
             types: config.types.into_iter().map(|t| (t.decl.ty.clone(), t)).collect(),

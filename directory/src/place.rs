@@ -66,6 +66,10 @@ impl Directory {
             Placement::Rule(_) if !self.knows_labels(view, &filter) => {
                 return Target::Wait(format!("asking the hosts of {} for their labels", grain.ty));
             }
+            Placement::RoundRobin => {
+                let hosts = self.admitted(view, mine, &filter);
+                self.next_in_rotation(grain, &hosts).and_then(|node| view.session_of(node))
+            }
             Placement::Random | Placement::LeastLoaded | Placement::Rule(_) | Placement::Pool(_) => {
                 let (mut hosts, random) = (self.admitted(view, mine, &filter), self.random(placement, grain));
                 let is_near = |host: &Host| {
@@ -105,6 +109,11 @@ impl Directory {
             Placement::Pool(_) => self.deps.entropy.next_u64(),
             _ => hash::key_hash(self.salt.load(Ordering::Relaxed) ^ grain.ty.id(), &grain.key),
         }
+    }
+
+    fn next_in_rotation(&self, grain: &GrainId, hosts: &[Host]) -> Option<NodeId> {
+        let weights = Vec::from_iter(hosts.iter().map(|host| (host.node, host.weight)));
+        self.rotations.lock().entry(grain.ty.clone()).or_default().choose(hash::grain_hash(grain), &weights)
     }
 
     fn knows_labels(&self, view: &View, filter: &Filter<'_>) -> bool {

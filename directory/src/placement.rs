@@ -35,6 +35,8 @@ pub enum Placement {
     Pool(u16),
     /// Once on every host: `GrainOptions::per_node`.
     PerNode,
+    /// On each host in turn, in proportion to its weight. Each calling node has its own rotation.
+    RoundRobin,
 }
 
 impl Placement {
@@ -47,7 +49,8 @@ impl Placement {
     pub fn spread(self) -> Spread {
         match self {
             Self::PreferLocal | Self::Hash | Self::Rule(_) => Spread::Hash,
-            Self::Random => Spread::Random,
+            // Callers without the type's code place at random, so older builds read the offer.
+            Self::Random | Self::RoundRobin => Spread::Random,
             Self::LeastLoaded => Spread::LeastLoaded,
             Self::Pool(_) => Spread::Pool,
             Self::PerNode => Spread::PerNode,
@@ -64,12 +67,13 @@ impl Placement {
         }
     }
 
-    /// The host for `grain`. `None` if there is none, or if a rule wants none of them.
+    /// The host for `grain`. `None` if there is none, or if a rule wants none of them. Round robin has a state,
+    /// so `place` decides it.
     pub(crate) fn choose(self, grain: &GrainId, hosts: &[Host], ring: &Ring, random: u64) -> Option<NodeId> {
         let policy = match self {
             Self::Rule(_) if hosts.is_empty() => return None,
             Self::Rule(rule) => return rule.choose(grain, hosts),
-            Self::Random | Self::Pool(_) => GrainPolicy::Random,
+            Self::Random | Self::Pool(_) | Self::RoundRobin => GrainPolicy::Random,
             Self::LeastLoaded => GrainPolicy::LeastLoaded,
             Self::PreferLocal | Self::Hash | Self::PerNode => GrainPolicy::Hash,
         };

@@ -26,7 +26,7 @@
 //! - [`Ring`]: orders candidates by consistent hashing and by weight; decides nothing by itself.
 //! - [`shards`]: the plans for shards.
 //! - [`plan`]: forecasts for operators of what would move if nodes left or joined.
-//! - [`policy`]: which node a leased grain is activated on.
+//! - [`policy`]: which node a leased grain is activated on. [`Rotation`]: the same by round robin.
 //! - [`even`]: which leased grains move so that loads even out.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
@@ -35,9 +35,11 @@ pub mod even;
 pub mod plan;
 pub mod policy;
 pub mod ring;
+mod rotation;
 pub mod shards;
 
 pub use plan::{Forecast, Hosted, forecast, forecast_weighted};
 pub use policy::{Ask, Candidate, GrainPolicy, Policy};
 pub use ring::Ring;
+pub use rotation::Rotation;
 pub use shards::{Move, Placement, cap, join, place, place_evenly, rebalance};

@@ -9,8 +9,8 @@ use millet::{
 
 use crate::places::{
     SECOND, cluster,
-    grains::{least, local, random, ruled, sharded, wrong, zoned},
-    labelled, said,
+    grains::{least, local, random, rotating, ruled, sharded, wrong, zoned},
+    labelled, said, session,
 };
 
 /// Even keys go to zone a and odd ones to b. It has no host for 98, and panics for 99.
@@ -49,6 +49,30 @@ async fn least_loaded_avoids_a_loaded_node_also_for_a_caller_without_the_grains_
         let [loaded, a, b] = least::spread(&cluster, from, keys).await;
         assert!(loaded < 95 && a > 60 && b > 60, "from {from}: {loaded}, {a}, {b}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn round_robin_gives_each_host_its_turn_and_offers_only_what_older_builds_know() {
+    let mut cluster = cluster(&[], |node| node).await;
+    for _ in 0..3 {
+        cluster.add_with(|node| node.grain::<rotating::Spot>()).await.expect("starts");
+    }
+    let caller = cluster.add().await.expect("starts");
+    pass(5 * SECOND).await;
+    for first in (0..30).step_by(3) {
+        assert_eq!(rotating::spread::<3>(&cluster, 0, first..first + 3).await, [1, 1, 1]);
+    }
+    for from in [0, 1, 2, caller] {
+        assert_eq!(rotating::spread::<3>(&cluster, from, 0..30).await, [10, 10, 10], "found again");
+    }
+    let view = cluster.node(caller).directory().view();
+    let ty = millet::GrainType::new("test.Rotating").expect("a name");
+    assert_eq!(view.offer(session(cluster.node(0)), &ty).spread, millet::core::offer::Spread::Random);
+
+    cluster.leave(2).await;
+    // The turns that were left of the last round carry over.
+    let left = rotating::spread::<2>(&cluster, 1, 100..140).await;
+    assert!(left.iter().all(|count| (19..=21).contains(count)), "{left:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -57,6 +57,7 @@ macro_rules! spot {
 spot!(local, "test.Local", GrainOptions::default());
 spot!(random, "test.Random", GrainOptions::default().placed(Placement::Random));
 spot!(least, "test.Least", GrainOptions::default().placed(Placement::LeastLoaded));
+spot!(rotating, "test.Rotating", GrainOptions::default().placed(Placement::RoundRobin));
 spot!(ruled, "test.Ruled", GrainOptions::default().placed_by(crate::places::choices::by_parity));
 spot!(zoned, "test.Zoned", GrainOptions::default().requires("zone=a").prefers("ssd"));
 spot!(sharded, "test.Sharded", GrainOptions::sharded(8).requires("zone=a").prefers("ssd"));

@@ -4,7 +4,7 @@ use millet::testing::{Cluster, pass};
 
 use crate::places::{
     SECOND, active,
-    grains::{local, random, sharded},
+    grains::{local, random, rotating, sharded},
     said, session, with,
 };
 
@@ -23,13 +23,16 @@ fn shards(cluster: &Cluster, node: usize) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn shards_and_new_grains_follow_the_weights() {
-    let cluster = Cluster::start(0, |node| node.grain::<sharded::Spot>().grain::<random::Spot>());
+    let cluster = Cluster::start(0, |node| {
+        node.grain::<sharded::Spot>().grain::<random::Spot>().grain::<rotating::Spot>()
+    });
     let mut cluster = cluster.await.expect("starts");
     add(&mut cluster, 100, "off").await;
     add(&mut cluster, 300, "off").await;
     assert_eq!([0, 1].map(|n| shards(&cluster, n)), [2, 6]);
     let [light, _] = random::spread::<2>(&cluster, 0, 0..400).await;
     assert!((50..150).contains(&light), "{light} of 400");
+    assert_eq!(rotating::spread::<2>(&cluster, 0, 0..40).await, [10, 30]);
 
     add(&mut cluster, 400, "off").await;
     assert_eq!([0, 1, 2].map(|n| shards(&cluster, n)), [1, 3, 4]);
