@@ -70,6 +70,11 @@ impl Runtime {
             .into()
     }
 
+    /// As [`get`](Self::get), for an address.
+    pub fn at<S: crate::Addressee>(&self, address: &crate::Address<S>) -> S::Ref {
+        address.bind(&|service, key| self.reference(service, key))
+    }
+
     /// As [`Ctx::many`](crate::Ctx::many), from outside of any grain.
     pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
         Many::new(self.binding(ServiceTable::of::<S>()), to, None)

@@ -3,8 +3,8 @@
 //!
 //! Both fronts fill one description ([`ir::Interface`]), which [`emit`] turns into tokens. Generated code
 //! names one root, `::millet::rt`, and calls ordinary functions there; this crate knows nothing of what
-//! runs. [`event`] is the attribute for events. [`typescript`], [`csharp`] and [`gdscript`] (feature `proto`)
-//! describe both fronts to clients.
+//! runs. [`event`] is the attribute for events, and [`interface`] that for an interface of several types.
+//! [`typescript`], [`csharp`] and [`gdscript`] (feature `proto`) describe both fronts to clients.
 
 mod attributes;
 #[cfg(feature = "proto")]
@@ -16,6 +16,7 @@ mod formerly;
 #[cfg(feature = "proto")]
 pub mod gdscript;
 pub mod grain;
+pub mod interface;
 pub mod ir;
 mod marks;
 mod parameters;

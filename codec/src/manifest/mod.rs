@@ -41,4 +41,6 @@ pub use document::{
 };
 pub use report::{Finding, Report, Severity, Stage};
 pub use shape::{Absent, Field, Shape};
+#[doc(hidden)]
+pub use trace::ADDRESS_PROBE;
 pub use trace::Tracer;

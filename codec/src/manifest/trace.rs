@@ -30,6 +30,9 @@ const TEXTS: [&str; 9] = [
 /// No field or variant has this name.
 const STRANGER: &str = "\0";
 
+/// A grain's address answers this text with `unknown_variant` and the names of its grain types.
+pub const ADDRESS_PROBE: &str = "\0address";
+
 /// Finds the shape of one type, when it is asked to.
 #[derive(Clone, Copy)]
 pub struct Tracer(fn(&Input) -> Stop);
@@ -93,6 +96,7 @@ impl Trace {
 
     fn answer(&mut self, at: Place<'_>, asked: Asked) -> Traced {
         match asked {
+            Asked::Scalar(Shape::Text) => address(at).unwrap_or_else(|| (Shape::Text, scalars())),
             Asked::Scalar(shape) => (shape, scalars()),
             Asked::Option => {
                 let (inner, _) = self.part("", &|value| at(Input::Some(value.into())));
@@ -205,6 +209,14 @@ impl Trace {
         }
         (Shape::Enum { variants, tag: None, has_other: accepts(at, text(STRANGER)) }, samples)
     }
+}
+
+/// A grain's address. Its types may change as the variants of an enum do, so it has that shape.
+fn address(at: Place<'_>) -> Option<Traced> {
+    let Stop::UnknownVariant(types) = at(text(ADDRESS_PROBE)) else { return None };
+    let sample = text(&format!("{}/1", types.first()?));
+    let variants = types.iter().map(|name| (name.to_string(), Shape::Unit)).collect();
+    accepts(at, sample.clone()).then(|| (Shape::Enum { variants, tag: None, has_other: false }, vec![sample]))
 }
 
 /// An enum with `tag`. serde buffers its content, so only the variants' names show.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet_core::callee::{Addressable, IntoKey};
 
 use super::{any_ref::AnyRef, service::ServiceTable};
-use crate::{GrainRef, Hosted, deps::Deps};
+use crate::{Address, Addressee, GrainRef, Hosted, deps::Deps};
 
 /// Makes references to the cluster's grains. Cheap to clone; it does not keep its node running.
 #[derive(Clone)]
@@ -19,5 +19,10 @@ impl Grains {
     ) -> <S::Interface as Hosted>::Ref {
         let binding = self.0.binding(ServiceTable::of::<S::Interface>());
         GrainRef::<S::Interface>::of(AnyRef::new(binding, key.into_key(), None)).into()
+    }
+
+    /// As [`get`](Self::get), for an address.
+    pub fn at<S: Addressee>(&self, address: &Address<S>) -> S::Ref {
+        address.bind(&|service, key| AnyRef::new(self.0.binding(service), key, None))
     }
 }

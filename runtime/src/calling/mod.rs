@@ -1,7 +1,7 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
 //! - The typed reference is in `refs`. Messages and results travel `erased`, and only the table of their `service` knows
-//!   their types.
+//!   their types. An `address` is the part of a reference that can be stored.
 //! - `any_ref` sends a `message` with its `header` through a `binding`. `slot` packs the arguments, and `origin` is what a
 //!   nested call inherits.
 //! - A `reply` goes to a local caller's `answer` or to a `wire_reply`, and `wait` waits for it. `hangup` says
@@ -16,6 +16,7 @@
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
 //! `impl<G: PlayerGrain> Dispatch<G> for Player`. Generated code is minimal and calls ordinary functions.
 
+pub(crate) mod address;
 mod answer;
 pub(crate) mod any_ref;
 pub(crate) mod binding;

@@ -1,7 +1,7 @@
 //! The typed reference to a grain. It erases a call's arguments, and gives the answer its type back. `any_ref` does the
 //! rest, and is compiled once.
 
-use std::{marker::PhantomData, time::Duration};
+use std::{marker::PhantomData, ops::Deref, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{CallError, ErrorKind, Key, PlatformError};
@@ -121,6 +121,37 @@ impl<S: Hosted> GrainRef<S> {
         let local = const { &local_sender::<M>(None) };
         let msg = M::into_msg(args, Reply { any: AnyReply::NOBODY, method: PhantomData });
         self.any.tell(Message::new(&M::TABLE.facts.info, Some(local), msg), heap_bytes)
+    }
+}
+
+/// Gives typed references the options of a [`GrainRef`]: `node.get::<Account>(7).with_deadline(time).balance()`.
+/// `millet::all` imports it. A grain's own method of the same name comes first.
+// The methods take `&self`, because Rust would prefer one that takes `self` to the grain's own.
+pub trait RefOptions: Sized {
+    /// A copy with [`GrainRef::with_deadline`].
+    #[must_use]
+    fn with_deadline(&self, deadline: Duration) -> Self;
+
+    /// A copy with [`GrainRef::with_context`].
+    #[must_use]
+    fn with_context(&self, name: impl Into<String>, value: impl Into<String>) -> Self;
+
+    /// A copy that is [`GrainRef::detached`].
+    #[must_use]
+    fn detached(&self) -> Self;
+}
+
+impl<S: Hosted, R: Deref<Target = GrainRef<S>> + From<GrainRef<S>>> RefOptions for R {
+    fn with_deadline(&self, deadline: Duration) -> Self {
+        GrainRef::<S>::clone(self).with_deadline(deadline).into()
+    }
+
+    fn with_context(&self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        GrainRef::<S>::clone(self).with_context(name, value).into()
+    }
+
+    fn detached(&self) -> Self {
+        GrainRef::<S>::clone(self).detached().into()
     }
 }
 

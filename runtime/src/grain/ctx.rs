@@ -21,7 +21,7 @@ use millet_directory::NoId;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 
 use crate::{
-    Detached, Grain, GrainOptions, GrainRef, HandleDeadline, Hosted, Many, Routed, To,
+    Address, Addressee, Detached, Grain, GrainOptions, GrainRef, HandleDeadline, Hosted, Many, Routed, To,
     activation::{
         any_ctx::{AnyCtx, Note},
         flags::Flag,
@@ -189,6 +189,22 @@ impl<G: Grain> Ctx<G> {
         deadline: Duration,
     ) -> <S::Interface as Hosted>::Ref {
         self.any.reference::<S::Interface>(key.into_key()).with_deadline(deadline).into()
+    }
+
+    /// As [`get`](Self::get), for an address.
+    pub fn at<S: Addressee>(&self, address: &Address<S>) -> S::Ref {
+        address.bind(&|service, key| self.any.any_reference(service, key))
+    }
+
+    /// This grain's address, for others to store and call back.
+    pub fn address(&self) -> Address<G::Service> {
+        Address::of_key(self.any.act.key.clone())
+    }
+
+    /// Waits until the commits of earlier turns are stored, as a call does. False if they are not by the turn's deadline.
+    #[doc(hidden)]
+    pub fn earlier_turns_stored(&self) -> millet_core::BoxFuture<'static, bool> {
+        Fence::leave(self.any.act.clone(), self.any.header.deadline)
     }
 
     /// Many grains of a type, for one call to each: `ctx.many::<S>(To::all()).each(|grain| async move { … })`.

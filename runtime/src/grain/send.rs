@@ -14,7 +14,7 @@ use millet_core::{
 };
 
 use crate::{
-    Ctx, Grain, Hosted,
+    Address, Addressee, Ctx, Grain, Hosted,
     activation::any_ctx::{AnyCtx, Note},
     calling::{rings::millis, service::ServiceTable, stored::encode_stored_args},
 };
@@ -23,6 +23,41 @@ use crate::{
 pub trait Receiver: Hosted {
     /// Has a function for each method that can be sent.
     type Sender<'a>: From<Sending<'a, Self>>;
+}
+
+/// A service or interface whose addresses take sends. Generated code implements it.
+pub trait AddressReceiver: Addressee {
+    /// Has a function for each method that can be sent.
+    type Sender<'a>;
+
+    /// Makes the sender with the service of the binder's type.
+    #[doc(hidden)]
+    fn bind_sender(binder: SenderBinder<'_>) -> Self::Sender<'_>;
+}
+
+impl<S: Receiver> AddressReceiver for S {
+    type Sender<'a> = <S as Receiver>::Sender<'a>;
+
+    fn bind_sender(binder: SenderBinder<'_>) -> <S as Receiver>::Sender<'_> {
+        binder.sender::<S>()
+    }
+}
+
+/// Makes the sender to one address, for a turn.
+#[doc(hidden)]
+pub struct SenderBinder<'a> {
+    /// The name of the address's type.
+    pub ty: &'static str,
+    key: Key,
+    turn: &'a AnyCtx,
+    due_ms: u64,
+}
+
+impl<'a> SenderBinder<'a> {
+    /// `S` is the service of the address's type.
+    pub fn sender<S: Receiver>(self) -> S::Sender<'a> {
+        self.turn.sending::<S>(Ok(self.key), self.due_ms).into()
+    }
 }
 
 /// Sends of one turn to one grain: what generated senders wrap.
@@ -94,6 +129,19 @@ impl<G: Grain> Ctx<G> {
     ) -> <S::Interface as Receiver>::Sender<'_> {
         let due_ms = self.any.act.host.deps.clock.wall_ms().saturating_add(millis(delay));
         self.any.sending::<S::Interface>(key.into_key(), due_ms).into()
+    }
+
+    /// As [`send`](Self::send), to an address.
+    pub fn send_to<S: AddressReceiver>(&self, address: &Address<S>) -> S::Sender<'_> {
+        let (ty, key) = (address.type_name(), address.key().clone());
+        S::bind_sender(SenderBinder { ty, key, turn: &self.any, due_ms: 0 })
+    }
+
+    /// As [`send_after`](Self::send_after), to an address.
+    pub fn send_to_after<S: AddressReceiver>(&self, address: &Address<S>, delay: Duration) -> S::Sender<'_> {
+        let (ty, key) = (address.type_name(), address.key().clone());
+        let due_ms = self.any.act.host.deps.clock.wall_ms().saturating_add(millis(delay));
+        S::bind_sender(SenderBinder { ty, key, turn: &self.any, due_ms })
     }
 
     /// As [`send_after`](Self::send_after), with a time of the receiver's wall clock.

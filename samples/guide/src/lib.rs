@@ -8,6 +8,7 @@ pub mod cart;
 pub mod exchange;
 pub mod guild;
 pub mod inn;
+pub mod news;
 pub mod oracle;
 pub mod places;
 pub mod process;

@@ -1,5 +1,7 @@
 //! Tests as a user writes them, and the calls from outside.
 
+#[path = "manual/news.rs"]
+mod news;
 #[path = "manual/process.rs"]
 mod process;
 #[path = "manual/race.rs"]

@@ -54,6 +54,8 @@ pub mod placement {
 pub use millet_macros::event;
 /// The `#[grain]` attribute: Rust-first grain interfaces.
 pub use millet_macros::grain;
+/// The `#[interface]` attribute: methods that several grain types have.
+pub use millet_macros::interface;
 /// What a periodic timer does with ticks that are overdue.
 pub use millet_runtime::LateTicks;
 /// What a method returns that answers after a wait: `ctx.later(wait, then)`.
@@ -68,15 +70,17 @@ pub use millet_runtime::migrates;
 pub use millet_runtime::row_key;
 /// Lists a grain's persistent fields: `millet::states!(profile, inventory);` inside `impl Grain for …`.
 pub use millet_runtime::states;
-// Not in the prelude, where they would clash with a `Table` that a program imports with `*`.
-pub use millet_runtime::{PagedTable, RowKey, RowValue, Table};
+// Not in the prelude, where they would clash with a `Table` or an `Address` that a program imports with `*`.
+pub use millet_runtime::{
+    Address, AddressReceiver, Addressee, PagedTable, RefOptions, RowKey, RowValue, Table,
+};
 
 /// What `millet::all` adds to the prelude with a node.
 pub mod all {
     pub use millet_macros::Grain;
 
     pub use crate::{
-        NodeBuilder, PagedTable, Table,
+        NodeBuilder, PagedTable, RefOptions as _, Table,
         callers::CallerCtx,
         confirmed::ConfirmedPush,
         counters::CounterCtx,

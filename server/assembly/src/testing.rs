@@ -256,6 +256,15 @@ impl Cluster {
         self.first_running().get::<S>(key)
     }
 
+    /// As [`get`](Self::get), for an address.
+    ///
+    /// # Panics
+    /// If no node runs.
+    #[track_caller]
+    pub fn at<S: crate::Addressee>(&self, address: &crate::Address<S>) -> S::Ref {
+        self.first_running().at(address)
+    }
+
     /// A player who connects to this node. If that goes, he resumes at another, also at one that was added later.
     ///
     /// # Panics

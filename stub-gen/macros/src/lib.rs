@@ -1,4 +1,4 @@
-//! The attributes `#[grain]` and `#[event]`, and `#[derive(Grain)]`: thin doors to `millet_stub_gen`.
+//! The attributes `#[grain]`, `#[interface]` and `#[event]`, and `#[derive(Grain)]`: thin doors to `millet_stub_gen`.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
@@ -59,6 +59,25 @@ use proc_macro::TokenStream;
 #[proc_macro_attribute]
 pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
     millet_stub_gen::grain::expand(attribute.into(), item.into()).into()
+}
+
+/// Declares methods that several grain types have, so that one `Address<Listener>` can point to any of them.
+///
+/// ```
+/// #[millet::interface(Reader, Club)]
+/// pub trait Listener {
+///     async fn notify(&mut self, news: String) -> usize;
+/// }
+/// ```
+///
+/// Each listed type has these methods in its own `#[grain]` block or contract, or the build fails. Nobody implements the
+/// trait: it becomes the marker `Listener`. `ctx.at(&address)` returns a `ListenerRef`, an enum of the types' references.
+///
+/// Marks such as `#[once]` stand on the types' methods. Repeat only `#[transaction(join)]` here. A stream cannot be in an
+/// interface. The option `crate = some::path` says where `millet` is re-exported.
+#[proc_macro_attribute]
+pub fn interface(attribute: TokenStream, item: TokenStream) -> TokenStream {
+    millet_stub_gen::interface::expand(attribute.into(), item.into()).into()
 }
 
 /// Implements `Grain` for a struct. Each field has at most one attribute, and starts as its `Default` without one:

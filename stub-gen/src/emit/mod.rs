@@ -4,6 +4,7 @@
 mod caller;
 mod commits;
 mod host;
+mod interface;
 mod later;
 mod returns;
 mod signatures;
@@ -55,6 +56,16 @@ pub(crate) fn emit_with(interface: &Interface, details: &Details) -> syn::Result
         Host::Trait(_) | Host::Type(_) => out.extend(host::emit(interface)),
     }
     Ok(out)
+}
+
+/// The code of a `#[interface]` of these grain types.
+pub(crate) fn emit_interface(
+    interface: &Interface,
+    details: &Details,
+    types: &[syn::Path],
+) -> syn::Result<TokenStream> {
+    interface.check()?;
+    self::interface::emit(&Whole { interface, details }, types)
 }
 
 /// Makes `ty` an event. `to_json` is the body of that function.

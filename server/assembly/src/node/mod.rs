@@ -130,6 +130,11 @@ impl Node {
         self.runtime.get::<S>(key)
     }
 
+    /// As [`Node::get`], for an address.
+    pub fn at<S: crate::Addressee>(&self, address: &crate::Address<S>) -> S::Ref {
+        self.runtime.at(address)
+    }
+
     /// Makes references as [`Node::get`] does, and is cheap to clone: the state to give a web framework's handlers.
     pub fn grains(&self) -> Grains {
         self.runtime.grains()
