@@ -59,6 +59,13 @@ impl NodeBuilder {
             .offer::<topics::outside::PartitionService>()
             .offer::<topics::outside::PublisherService>()
     }
+
+    /// After `topics`: hosts only the grain types that builds up to 0.1.2 have, for tests of a rollback.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_key_feeds(self) -> Self {
+        self.install("topics", millet_system_grains::topics::install_partitions)
+    }
 }
 
 impl topics::Topics for Node {

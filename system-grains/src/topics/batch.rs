@@ -18,7 +18,7 @@ pub struct Batch<T> {
     /// The partition's number.
     pub partition: u32,
     /// So many messages this reader will not get: retention, an erasure or an import has removed them, or an operator has
-    /// skipped them.
+    /// skipped them. For a subscriber of one key, it may also count messages of other keys.
     pub missed: u64,
     /// The offset to read next, or to acknowledge.
     pub next: u64,

@@ -9,13 +9,15 @@ use millet_runtime::{Ctx, Grain, RowValue};
 use crate::topics::{
     bad,
     batch::{JsonBatch, arguments},
+    check_size,
     log::{BATCH_MESSAGES, Record},
     partition::{
         PartitionService,
         feed::{self, FeedService, Subscriber},
     },
     registry::Registry,
-    topic::{Declaration, Topic, encode, encode_all},
+    router::feed::{self as key_feed, KeyFeedService},
+    topic::{Declaration, KEY_BYTES, Topic, encode, encode_all},
 };
 
 /// Gives a grain the topics that its node was built with.
@@ -83,7 +85,25 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         self.noted(self.start_feeds::<M>(start).await)
     }
 
-    /// Ends this grain's subscription, and forgets its cursors. Batches that are on their way still arrive.
+    /// As [`subscribe`](Self::subscribe), for the messages with this key. Those of other keys cost this grain nothing. It may
+    /// subscribe to several keys, and each is a subscription of its own, beside that to the whole topic.
+    ///
+    /// Cancel safety: the same.
+    pub async fn subscribe_key<M: Method<Service = G::Service>>(
+        &self,
+        key: impl Into<String>,
+        start: Start,
+    ) -> Result<(), PlatformError> {
+        self.noted(self.start_key_feed::<M>(key.into(), start).await)
+    }
+
+    /// As [`unsubscribe`](Self::unsubscribe), for this grain's subscription to one key.
+    pub fn unsubscribe_key(&self, key: impl Into<String>) -> Result<(), PlatformError> {
+        let key = key.into();
+        self.noted(self.key_feed(&key).and_then(|(feed, _)| self.ctx.send::<KeyFeedService>(feed).stop(key)))
+    }
+
+    /// Ends this grain's subscription to the whole topic, and forgets its cursors. Batches that are on their way still arrive.
     pub fn unsubscribe(&self) -> Result<(), PlatformError> {
         self.noted(self.stop_feeds())
     }
@@ -94,15 +114,10 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
     }
 
     async fn start_feeds<M: Method>(&self, start: Start) -> Result<(), PlatformError> {
-        let (ctx, topic) = (self.ctx, self.topic.clone()?);
-        let (method, parameter) = (M::INFO.name.into(), parameter_of::<M, T>()?.into());
-        let subscriber = Subscriber { grain: ctx.grain(), method, parameter, limit: self.limit };
+        let (ctx, topic, subscriber) = (self.ctx, self.topic.clone()?, self.subscriber::<M>()?);
         let starts = (0..topic.terms.partitions).map(|number| async move {
             let partition = topic.key(number)?;
-            let next = match start {
-                Start::First => 0,
-                Start::Next => ctx.get::<PartitionService>(partition.clone()).describe().await?.next,
-            };
+            let next = self.first_offset(&partition, start).await?;
             Ok::<_, PlatformError>((self.feed(number)?, partition, next))
         });
         for (feed, partition, next) in try_join_all(starts).await? {
@@ -110,6 +125,35 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         }
         // A partition that a later build adds would have no feed.
         ctx.send::<PartitionService>(topic.key(0)?).settle(topic.terms)
+    }
+
+    async fn start_key_feed<M: Method>(&self, key: String, start: Start) -> Result<(), PlatformError> {
+        let (topic, subscriber) = (self.topic.clone()?, self.subscriber::<M>()?);
+        let (feed, partition) = self.key_feed(&key)?;
+        let next = self.first_offset(&partition, start).await?;
+        self.ctx.send::<KeyFeedService>(feed).start(subscriber, partition, key, next)?;
+        // With another number of partitions, the key would be in another.
+        self.ctx.send::<PartitionService>(topic.key(0)?).settle(topic.terms)
+    }
+
+    fn subscriber<M: Method>(&self) -> Result<Subscriber, PlatformError> {
+        let (method, parameter) = (M::INFO.name.into(), parameter_of::<M, T>()?.into());
+        Ok(Subscriber { grain: self.ctx.grain(), method, parameter, limit: self.limit })
+    }
+
+    async fn first_offset(&self, partition: &Key, start: Start) -> Result<u64, PlatformError> {
+        match start {
+            Start::First => Ok(0),
+            Start::Next => Ok(self.ctx.get::<PartitionService>(partition).describe().await?.next),
+        }
+    }
+
+    /// The keys of this grain's feed for a message's key, and of its partition.
+    fn key_feed(&self, key: &str) -> Result<(Key, Key), PlatformError> {
+        check_size("a message's key", key.len(), KEY_BYTES)?;
+        let topic = self.topic.clone()?;
+        let partition = topic.key(topic.partition_of(key))?;
+        Ok((key_feed::key_of(&partition, &self.ctx.grain(), key)?, partition))
     }
 
     fn stop_feeds(&self) -> Result<(), PlatformError> {

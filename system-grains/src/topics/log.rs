@@ -13,7 +13,7 @@ pub(crate) const BATCH_BYTES: usize = 768 * 1024;
 /// The messages of one batch. A subscriber's turn can make a few sends or rows for each.
 pub(crate) const BATCH_MESSAGES: usize = 1000;
 /// What a message takes in a batch, beside its key and JSON.
-const MESSAGE_OVERHEAD_BYTES: usize = 48;
+pub(crate) const MESSAGE_OVERHEAD_BYTES: usize = 48;
 /// A row takes no further message after so many bytes.
 const CHUNK_BYTES: u64 = 64 * 1024;
 /// About the most rows of one append, however little the partition keeps. They fit into a commit.

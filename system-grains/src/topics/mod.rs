@@ -19,6 +19,7 @@
 //! - `topic`, `batch`: what users declare and get. `in_turn`, `handle`, `publisher`: for grains, programs, outside callers.
 //! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: batches concurrent ones.
 //! - `partition`: the grain that appends, with a `feed` for each subscriber and a `keeper` that has old messages removed.
+//! - `router`: subscribes for the grains that want single keys, and has a feed for each of those.
 //! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
 //! - `changes`: publishes for a type with history.
 //! - `epochs`: finds the gaps that an erasure or import leaves. `parked`: retries and skips in a batch that fails.
@@ -37,6 +38,7 @@ mod parked;
 mod partition;
 mod publisher;
 mod registry;
+mod router;
 mod stored;
 mod topic;
 
@@ -70,6 +72,12 @@ pub mod outside {
 
 /// Makes a node host topics. It needs the resource [`Registry`].
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
+    install_partitions(builder).grain::<router::Router>().grain::<router::feed::KeyFeed>()
+}
+
+/// The part of [`install`] that builds up to 0.1.2 have.
+#[doc(hidden)]
+pub fn install_partitions(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder
         .grain::<partition::Partition>()
         .grain::<partition::feed::Feed>()

@@ -14,8 +14,8 @@ use crate::topics::{
     registry::Registry,
 };
 
-/// The type of the grains that send batches.
-const FEED: &str = "millet.TopicFeed";
+/// The types of the grains that send batches.
+const FEEDS: [&str; 2] = ["millet.TopicFeed", "millet.TopicKeyFeed"];
 
 /// The parts of a batch are its messages, numbered by their offsets.
 pub(crate) struct Batches(pub(crate) Registry);
@@ -68,7 +68,7 @@ pub(crate) fn is_readable_now(registry: &Registry, sent: &Message) -> bool {
 
 /// The name of the subscriber's parameter, and the batch.
 fn decode(sent: &Message) -> Option<(String, JsonBatch)> {
-    let args = Some(&sent.args).filter(|_| sent.from.ty.as_str() == FEED)?;
+    let args = Some(&sent.args).filter(|_| FEEDS.contains(&sent.from.ty.as_str()))?;
     millet_codec::calls::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
 }
 
@@ -100,7 +100,8 @@ mod tests {
         let message = |offset| JsonMessage { offset, at_ms: 0, key: "k".into(), json: "1".into() };
         let messages = vec![message(16), message(17)];
         let batch = JsonBatch { topic: "trades".into(), partition: 3, messages, ..JsonBatch::default() };
-        let mut sent = Message::new(GrainId::new(GrainType::new(FEED).unwrap(), 0), "on", Bytes::new(), 0);
+        let mut sent =
+            Message::new(GrainId::new(GrainType::new(FEEDS[0]).unwrap(), 0), "on", Bytes::new(), 0);
         sent.parked =
             Some(Parked { at_ms: 0, why: "bad argument: message 17 of trades:3 is no Trade".into() });
         assert_eq!(unread_offset(&sent, &batch), Some(17));

@@ -12,7 +12,7 @@ use crate::topics::{
 };
 
 /// A longer key of a message is `TooLarge`.
-const KEY_BYTES: usize = 1024;
+pub(crate) const KEY_BYTES: usize = 1024;
 
 /// A topic whose messages are `T`s. Make it a constant, and give it to each node with `.topics(&[&TRADES])`.
 pub struct Topic<T> {

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod gaps;
+mod keys;
 mod outside;
 mod publishing;
 mod subscribing;

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::PartitionService;
 use crate::topics::{
-    batch::arguments,
+    batch::{JsonBatch, arguments},
     epochs::Seen,
     now_ms, parked,
     registry::Registry,
@@ -34,7 +34,7 @@ const FULL_WAIT: Duration = Duration::from_millis(200);
 /// The longest pause between two rounds that find the subscriber busy.
 const PAUSE_MS: u64 = 30_000;
 /// Between the rounds of a feed for which the partition's list has no room.
-const POLL: Duration = Duration::from_secs(10);
+pub(crate) const POLL: Duration = Duration::from_secs(10);
 /// A batch that its subscriber's build could not read stays parked so long. That build may still be there.
 const RETRY_AFTER_MS: u64 = 60_000;
 /// A round waits so long for the subscriber to take the order for that retry.
@@ -144,16 +144,12 @@ impl Subscription {
             return Ok((!is_listed).then_some(POLL));
         }
         if !to.becomes_free(ctx).await? {
-            return Ok(Some(self.busy_pause(ctx)));
+            return Ok(Some(busy_pause(now_ms(ctx), self.sent_ms)));
         }
         let batch = found.complete(&ctx.detached(), to.limit).await?;
-        let sent = ctx.send_encoded(to.grain.clone(), &to.method, arguments(&to.parameter, &batch)?);
-        if sent.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::Overloaded { .. })) {
-            // The subscriber's inbox is full. If the round failed, the partition's sends would pile up behind it.
-            tokio::time::sleep(FULL_WAIT).await;
-            return Ok(Some(self.busy_pause(ctx)));
+        if !to.send(ctx, &batch).await? {
+            return Ok(Some(busy_pause(now_ms(ctx), self.sent_ms)));
         }
-        sent?;
         (self.next, self.sent_ms) = (batch.next, now_ms(ctx));
         self.seen = seen.map(|seen| (self.next, seen));
         Ok((!is_listed).then_some(Duration::ZERO))
@@ -162,16 +158,31 @@ impl Subscription {
     fn seen(&self) -> Option<Seen> {
         self.seen.filter(|(next, _)| *next == self.next).map(|(_, seen)| seen)
     }
+}
 
-    /// Grows with the time since the last batch.
-    fn busy_pause(&self, ctx: &Ctx<Feed>) -> Duration {
-        Duration::from_millis((now_ms(ctx).saturating_sub(self.sent_ms) / 4).min(PAUSE_MS))
-    }
+/// The pause after a round that finds the subscriber busy. It grows with the time since the last batch.
+pub(crate) fn busy_pause(now_ms: u64, sent_ms: u64) -> Duration {
+    Duration::from_millis((now_ms.saturating_sub(sent_ms) / 4).min(PAUSE_MS))
 }
 
 impl Subscriber {
+    /// False if its inbox is full.
+    pub(crate) async fn send<G: Grain>(
+        &self,
+        ctx: &Ctx<G>,
+        batch: &JsonBatch,
+    ) -> Result<bool, PlatformError> {
+        let sent = ctx.send_encoded(self.grain.clone(), &self.method, arguments(&self.parameter, batch)?);
+        if sent.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::Overloaded { .. })) {
+            // If the round failed, the sends to the feed would pile up behind it.
+            tokio::time::sleep(FULL_WAIT).await;
+            return Ok(false);
+        }
+        sent.map(|()| true)
+    }
+
     /// Waits a moment for it to take the last batch.
-    async fn becomes_free(&self, ctx: &Ctx<Feed>) -> Result<bool, PlatformError> {
+    pub(crate) async fn becomes_free<G: Grain>(&self, ctx: &Ctx<G>) -> Result<bool, PlatformError> {
         let mut pauses_ms = LOOKS_MS.into_iter();
         loop {
             match (stored::pending(&ctx.detached(), &ctx.grain(), &self.grain).await?, pauses_ms.next()) {
@@ -186,9 +197,9 @@ impl Subscriber {
     }
 
     /// Has a parked batch run again if an upgrade has made it readable. The next round sees whether it has.
-    async fn retry_if_readable(
+    async fn retry_if_readable<G: Grain>(
         &self,
-        ctx: &Ctx<Feed>,
+        ctx: &Ctx<G>,
         id: MessageId,
         batch: &Message,
     ) -> Result<(), PlatformError> {
@@ -234,9 +245,14 @@ pub(super) async fn wake_page<G: Grain>(
 
 /// The key of a subscriber's feed. It has a hash, because the subscriber's own key may have the full length.
 pub(crate) fn key_of(topic: &str, partition: u32, subscriber: &GrainId) -> Result<Key, ErrorKind> {
-    let name = match &subscriber.key {
+    let hash = xxhash_rust::xxh3::xxh3_128(name_of(subscriber).as_bytes());
+    Key::text(&format!("{topic}:{partition}:{hash:032x}"))
+}
+
+/// The keys of stored feeds depend on this text.
+pub(crate) fn name_of(subscriber: &GrainId) -> String {
+    match &subscriber.key {
         Key::Int(key) => format!("{}/{key}", subscriber.ty.as_str()),
         Key::Text(key) => [subscriber.ty.as_str(), "/", key].concat(),
-    };
-    Key::text(&format!("{topic}:{partition}:{:032x}", xxhash_rust::xxh3::xxh3_128(name.as_bytes())))
+    }
 }
