@@ -35,6 +35,8 @@ pub struct History {
     pub parked: Vec<(ActId, String)>,
     /// What the topic's subscriber has stored, in its order.
     pub received: Vec<ActId>,
+    /// The same of the subscriber that takes each key by itself.
+    pub received_by_key: Vec<ActId>,
     /// With history: what each grain's field held after each of its recorded changes, the oldest first.
     pub past: BTreeMap<(usize, Field), Timeline>,
     /// With history: a time, and what the store has after all grains were restored to it.

@@ -66,6 +66,7 @@ fn the_model_rejects_falsified_histories() {
     assert!(rejects(|history| history.stored.values_mut().for_each(Vec::clear)), "lost changes");
     assert!(rejects(|history| history.parked.clear()), "lost messages");
     assert!(rejects(|history| history.received.extend_from_within(..)), "doubled publishes");
+    assert!(rejects(|history| history.received_by_key.clear()), "lost messages of a key");
     assert!(rejects(|history| history.notes.retain(|it| !matches!(it.1, Note::Ended(..)))), "lost outcomes");
     assert!(rejects(|history| history.notes.retain(|it| !matches!(it.1, Note::Posted(_)))), "lost steps");
     assert!(rejects(|history| history.notes.extend_from_within(..)), "doubled outcomes");

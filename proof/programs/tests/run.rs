@@ -24,7 +24,7 @@ use crate::{
     jobs, past,
     plan::Note,
     program::{Build, Case, Deploy, GRAINS, Request, Step, Via},
-    subscriber::SubscriberService,
+    subscriber::{BY_KEY, SubscriberService},
 };
 
 /// Each request to the store takes this long, so that turns overlap with commits.
@@ -88,6 +88,10 @@ async fn run_in_cluster(case: &Case, postgres: Option<&str>) -> Outcome {
     let mut histories = join_all(programs.iter().map(|running| read_back(&*store, running))).await;
     for (program, act) in eventually(async || subscriber.received().await.ok()).await {
         histories[program].received.push(act);
+    }
+    let by_key = cluster.get::<SubscriberService>(BY_KEY);
+    for (program, act) in eventually(async || by_key.received().await.ok()).await {
+        histories[program].received_by_key.push(act);
     }
     let mut counts = faults.counts();
     counts.add("run: simulated seconds", began.elapsed().as_secs() as usize);

@@ -79,23 +79,24 @@ impl Model<'_> {
     pub(super) fn publishes_arrive_once(&mut self) -> Verdict {
         let history = self.history;
         for (id, publisher, _) in history.grain_acts().filter(|(.., act)| act.step == Step::Publish) {
-            self.arrives_with_commit(
-                id,
-                publisher,
-                history.received.iter().filter(|act| **act == id).count(),
-            )?;
+            for received in [&history.received, &history.received_by_key] {
+                self.arrives_with_commit(id, publisher, received.iter().filter(|act| **act == id).count())?;
+            }
         }
         Ok(())
     }
 
-    /// For each sender and receiver. The topic is the receiver `None`.
+    /// For each sender and receiver. A topic's subscriber is a receiver `Err`.
     pub(super) fn messages_keep_their_order(&self) -> Verdict {
         let history = self.history;
         let turns = history.turns.iter().enumerate();
         let taken = turns.filter(|(id, turn)| turn.via == Via::Send && self.fate(*id) == Some(Fate::Stored));
-        let taken = taken.map(|(_, turn)| (turn.cause, Some(turn.script.grain)));
+        let taken = taken.map(|(_, turn)| (turn.cause, Ok(turn.script.grain)));
+        let published = [("all keys", &history.received), ("each key", &history.received_by_key)]
+            .into_iter()
+            .flat_map(|(subscriber, acts)| acts.iter().map(move |act| (*act, Err(subscriber))));
         let mut latest = BTreeMap::new();
-        for (act, receiver) in taken.chain(history.received.iter().map(|act| (*act, None))) {
+        for (act, receiver) in taken.chain(published) {
             let sender = history.acts[act].turn.map(|turn| history.grain(turn));
             if let Some(later) = latest.insert((sender, receiver), act).filter(|before| *before > act) {
                 return violated(
