@@ -16,8 +16,8 @@ use crate::{
     write::Once,
 };
 
-/// One grain of this type is one subscription to one partition. Its key begins with the topic and a colon.
-const FEED: &str = "millet.TopicFeed";
+/// One grain of these types is one subscription to one partition. Its key begins with the topic and a colon.
+const FEEDS: [&str; 2] = ["millet.TopicFeed", "millet.TopicKeyFeed"];
 /// The method by which a grain's tasks get their alarms and outcomes.
 const TASKS_METHOD: &str = "millet_tasks";
 /// Work of a hosted type that is due for so long is taken to be failing.
@@ -51,14 +51,18 @@ pub(super) struct Renamed<'a> {
 }
 
 impl Accepted {
-    /// Names all losses that are not accepted. Returns the keys of the feeds to end.
-    pub(super) async fn check(&self, session: &Session, ty: &Renamed<'_>) -> Result<Vec<String>, Trouble> {
-        let (feeds, mut losses) = (feeds(session, ty.old).await?, Vec::new());
+    /// Names all losses that are not accepted. Returns the feeds to end.
+    pub(super) async fn check(&self, session: &Session, ty: &Renamed<'_>) -> Result<Vec<GrainName>, Trouble> {
+        let (mut feeds, mut losses) = (Vec::new(), Vec::new());
+        for feed_type in FEEDS {
+            let keys = feed_keys(session, feed_type, ty.old).await?;
+            feeds.extend(keys.into_iter().map(|key| GrainName { r#type: feed_type.into(), key }));
+        }
         if ty.has_history && !self.drop_history {
             losses.push(("its history would be removed".into(), "--drop-history"));
         }
         if let Some(feed) = feeds.first().filter(|_| !self.drop_subscriptions) {
-            let topic = feed.rsplitn(3, ':').last().unwrap_or(feed);
+            let topic = feed.key.rsplitn(3, ':').last().unwrap_or(&feed.key);
             losses
                 .push((format!("its subscriptions would end, such as to {topic:?}"), "--drop-subscriptions"));
         }
@@ -167,13 +171,13 @@ async fn has_only_alarms(session: &Session, grain: &GrainName) -> Result<bool, T
 }
 
 /// The keys of the feeds whose subscriber is of this type.
-async fn feeds(session: &Session, ty: &str) -> Result<Vec<String>, Trouble> {
+async fn feed_keys(session: &Session, feed_type: &str, ty: &str) -> Result<Vec<String>, Trouble> {
     let (mut data, operation_id, mut keys) =
         (session.data().await?, Once::default().id(session)?, Vec::new());
-    let mut ask = ExportDataRequest { r#type: FEED.into(), operation_id, ..Default::default() };
+    let mut ask = ExportDataRequest { r#type: feed_type.into(), operation_id, ..Default::default() };
     loop {
         let page = match patiently(async || data.export_data(ask.clone()).await).await {
-            // The cluster has no topics.
+            // The cluster has no such feeds.
             Err(status) if status.code() == Code::NotFound => return Ok(keys),
             page => page.map_err(|status| Trouble::of_read(&status, &session.admin))?,
         };
@@ -188,11 +192,11 @@ async fn feeds(session: &Session, ty: &str) -> Result<Vec<String>, Trouble> {
 }
 
 /// Erases these feeds, so that they send nothing more to the old name.
-pub(super) async fn end_subscriptions(session: &Session, feeds: Vec<String>) -> Result<(), Trouble> {
+pub(super) async fn end_subscriptions(session: &Session, feeds: Vec<GrainName>) -> Result<(), Trouble> {
     let mut data = session.data().await?;
-    for key in feeds {
+    for feed in feeds {
         let options = Some(WriteOptions { operation_id: Once::default().id(session)?, ..Default::default() });
-        let ask = EraseGrainRequest { name: Some(GrainName { r#type: FEED.into(), key }), options };
+        let ask = EraseGrainRequest { name: Some(feed), options };
         patiently(async || data.erase_grain(ask.clone()).await).await.map_err(|status| Trouble {
             exit: Exit::Unknown,
             next: "some subscriptions may have ended; run the same command again".into(),
