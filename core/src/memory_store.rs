@@ -2,6 +2,7 @@
 //! of `StateStore`, in the smallest form they can be written.
 
 mod inbox;
+mod indexes;
 mod reads;
 
 use std::{
@@ -9,12 +10,14 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use self::inbox::Inbox;
+use self::{inbox::Inbox, indexes::Indexes};
 use crate::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId, limits, sabotage,
     store::{
-        Commit, Floors, Incoming, MessageId, MoveSource, Page, Part, RowPage, RowRange, Scan, Scanned,
-        StateStore, StoreError, Stored, Token, Version, Write,
+        Commit, Floors, Incoming, MessageId, MoveSource, Page, Part, RowChange, RowPage, RowRange, Scan,
+        Scanned, StateStore, StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
+        listing,
     },
 };
 use bytes::Bytes;
@@ -33,6 +36,7 @@ pub struct Tables {
     oldest: SessionId,
     table_rows: BTreeMap<(GrainId, String), BTreeMap<Bytes, Bytes>>,
     inboxes: BTreeMap<GrainId, Inbox>,
+    indexes: Indexes,
     last_message: u64,
     /// The database that the store is sealed for.
     moved_to: Option<String>,
@@ -146,6 +150,15 @@ impl Tables {
 
     /// See [`StateStore::save`]; without a value, [`StateStore::clear`].
     pub fn write(&mut self, w: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
+        self.write_with(w, value, &[])
+    }
+
+    fn write_with(
+        &mut self,
+        w: Write<'_>,
+        value: Option<Bytes>,
+        rows: &[RowChange],
+    ) -> Result<Version, StoreError> {
         if let Some(bytes) = value.as_ref().map(Bytes::len).filter(|n| *n > limits::STATE_BYTES) {
             return Err(StoreError::TooLarge { bytes, limit: limits::STATE_BYTES });
         }
@@ -161,6 +174,7 @@ impl Tables {
         if row.version != w.version {
             return Err(StoreError::Version { given: w.version, stored: row.version });
         }
+        self.indexes.follow(w, value.as_deref(), rows);
         let row = self.rows.entry(key).or_default();
         *row = Row { floor: w.token.epoch, version: next, writer: w.token.epoch, value };
         self.raise_generation(&w.grain.ty, w.token);
@@ -187,7 +201,8 @@ impl Tables {
         }
         commit.changes().for_each(|part| self.take_messages(part));
         for part in commit.changes() {
-            self.write(part.write(), part.value().cloned()).expect("every part was checked");
+            self.write_with(part.write(), part.value().cloned(), part.rows())
+                .expect("every part was checked");
             self.change_rows(part);
             for sent in part.sent() {
                 self.last_message += 1;
@@ -201,7 +216,7 @@ impl Tables {
     fn change_rows(&mut self, part: &Part) {
         let name = (part.write().grain.clone(), part.write().slot.to_owned());
         let mut rows = self.table_rows.remove(&name).unwrap_or_default();
-        for (key, value) in part.rows() {
+        for (key, value) in part.rows().iter().filter(|(key, _)| !listing::is_reserved(key)) {
             match value {
                 Some(value) => rows.insert(key.clone(), value.clone()),
                 None => rows.remove(key),
@@ -310,6 +325,10 @@ impl StateStore for MemoryStore {
 
     fn scan(&self, scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
         Box::pin(async move { Ok(self.tables().scan(&scan)) })
+    }
+
+    fn index(&self, request: IndexRequest) -> BoxFuture<'_, Result<IndexAnswer, StoreError>> {
+        Box::pin(async move { self.tables().index(request) })
     }
 }
 

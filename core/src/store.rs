@@ -6,6 +6,10 @@ mod commit;
 mod database;
 mod erase;
 mod inbox;
+#[doc(hidden)]
+pub mod index;
+#[doc(hidden)]
+pub mod listing;
 mod row_key;
 mod rows;
 mod scan;
@@ -273,6 +277,12 @@ pub trait StateStore: Send + Sync + 'static {
     /// Reads the states of one name, whoever holds the grains. Each state is of one instant; a page need not be.
     fn scan(&self, _scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
         unsupported("scan")
+    }
+
+    /// Reads or changes indexes. Only Millet's own stores have them, and a store that wraps one passes this on.
+    #[doc(hidden)]
+    fn index(&self, _request: index::IndexRequest) -> BoxFuture<'_, Result<index::IndexAnswer, StoreError>> {
+        unsupported("index")
     }
 }
 

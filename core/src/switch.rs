@@ -282,11 +282,21 @@ pub enum Rule {
     W10,
     /// A build that lacks a task leaves it waiting.
     W11,
+    /// A store marks a source whose write says nothing of an index.
+    K3Mark,
+    /// A fill gives no entries to a source that has changed since it was read.
+    K3Fill,
+    /// A claim waits until earlier claims of its key are stored.
+    K4,
+    /// A source that is removed loses its entries.
+    K5,
+    /// A query is refused while its index is being filled or has marks.
+    G16,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 138] = [
+    pub const ALL: [Rule; 143] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -425,6 +435,11 @@ impl Rule {
         Rule::W9Guess,
         Rule::W10,
         Rule::W11,
+        Rule::K3Mark,
+        Rule::K3Fill,
+        Rule::K4,
+        Rule::K5,
+        Rule::G16,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

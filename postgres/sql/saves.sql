@@ -47,6 +47,7 @@ create or replace procedure @.save_all(
     unfit := @.save_heads(
         _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
     if unfit <> '{}' then rollback; return; end if;
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, '{}', '{}', '{}');
     marked := @.mark(_mark);
     commit;
 end $$;
@@ -79,9 +80,10 @@ begin
     end if;
     if unfit <> '{}' then rollback; return; end if;
 
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values);
     if _row_parts <> '{}' then
         insert into @.entries select _hashes[p], _types[p], _slots[p], _keys[p], _row_keys[n], _row_values[n]
-            from unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is not null
+            from unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is not null and not @.is_reserved(_row_keys[n])
             on conflict (hash, type, slot, key, row_key) do update set value = excluded.value;
     end if;
     if array_position(_row_values, null) > 0 then

@@ -139,13 +139,3 @@ create procedure @.set_cursor(_stamp text, _type text, _slot text, _key bytea, _
         on conflict (type) do update set slot = _slot, key = _key, is_done = _is_done where not c.is_done;
     commit;
 end $$;
-
--- Spreads the grains over the workers of Citus. The small tables stay on the coordinator.
-create function @.spread() returns void language plpgsql as $$ begin
-    perform @.take_locks('{0}', true), set_config('citus.multi_shard_modify_mode', 'sequential', true);
-    perform create_distributed_table('@.heads', 'hash', colocate_with => 'none');
-    perform create_distributed_table('@.entries', 'hash', colocate_with => '@.heads');
-    perform create_distributed_table('@.messages', 'hash', colocate_with => '@.heads');
-    perform create_distributed_table('@.inbox_sizes', 'hash', colocate_with => '@.heads');
-    update @.owner set is_spread = true;
-end $$;

@@ -156,7 +156,8 @@ returns void language plpgsql as $$
 declare n int; _row_key bytea;
 begin
     insert into @.entries select _hash, _type, _slot, _key, k, v from unnest(_row_keys, _values) r (k, v)
-        where v is not null on conflict (hash, type, slot, key, row_key) do update set value = excluded.value;
+        where v is not null and not @.is_reserved(k)
+        on conflict (hash, type, slot, key, row_key) do update set value = excluded.value;
     -- With `= any`, the planner may choose to read all of the grain's rows.
     foreach n in array array_positions(_values, null) loop
         _row_key := _row_keys[n];
@@ -184,6 +185,7 @@ create or replace procedure @.commit_all(
 declare
     oldest bigint; p int; first_part int; first_sent int; first_row int; taken_count int; head record;
     is_written boolean; is_admitted boolean; is_new boolean; is_repeat boolean;
+    is_stored boolean[] := array_fill(false, array[cardinality(_types)]);
 begin
     call @.begin_write();
     oldest := @.enter(_stamp, _locks, false, _types, _slots, _tokens);
@@ -234,6 +236,7 @@ begin
             if _is_change[i] and not is_written then
                 perform @.save(_hashes[i], _types[i], _slots[i], _keys[i], _tokens[i], _versions[i], _values[i]);
             end if;
+            is_stored[i] := _is_change[i];
             first_row := coalesce(_row_ends[i - 1], 0) + 1;
             if first_row <= _row_ends[i] then
                 perform @.change_rows(_hashes[i], _types[i], _slots[i], _keys[i],
@@ -253,6 +256,9 @@ begin
         perform @.resize_inbox(_to_hashes[m], _to_types[m], _to_keys[m], count(*))
             from generate_series(first_sent, _sent_ends[c]) m group by _to_hashes[m], _to_types[m], _to_keys[m];
     end loop;
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, is_stored, _values,
+        array(select n from generate_subscripts(_row_ends, 1) n, generate_series(coalesce(_row_ends[n - 1], 0) + 1, _row_ends[n])),
+        _row_keys, _row_values);
     marked := @.mark(_mark);
     commit;
 end $$;

@@ -33,6 +33,7 @@
 //! | `watch`, `history` | find the primary and its owner, and decide what a change of them means |
 //! | `admin`, `health`, `findings` | status and commands for operators |
 //! | `moving` | the online migration from the built-in store |
+//! | `indexes` | entries in one order across grains |
 //! | `reads`, `reader` | lists over many grains; a restored copy, read without a cluster |
 //! | `connection`, `settings`, `schema`, `numbers`, `codec` | login, URL, schema and stored forms |
 
@@ -47,6 +48,7 @@ mod findings;
 mod groups;
 mod health;
 mod history;
+mod indexes;
 mod link;
 mod moving;
 mod numbers;

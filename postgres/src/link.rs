@@ -2,7 +2,10 @@
 //!
 //! The server refuses the statements of an outdated link, so what a link has cached is never used wrongly.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 use futures::future::join_all;
 use millet_core::{
@@ -29,6 +32,8 @@ pub(crate) struct Link {
     saves: Queue<Save>,
     opens: Queue<Read<true>>,
     loads: Queue<Read<false>>,
+    /// The schema is known to have the routines of indexes.
+    pub(crate) is_lifted: AtomicBool,
     /// States and inboxes (no name) that the move has copied already.
     pub(crate) copied: Mutex<BTreeSet<(GrainId, Option<String>)>>,
     /// Types whose floors are copied. It is locked during such a copy, so that only one caller makes it.
@@ -48,6 +53,7 @@ impl Link {
             copies: Queue::start(&pool),
             opens: Queue::start(&pool),
             loads: Queue::start(&pool),
+            is_lifted: AtomicBool::default(),
             copied: Mutex::default(),
             copied_types: tokio::sync::Mutex::default(),
             pool,

@@ -33,6 +33,7 @@ const CREATE: &str = concat!(
     "do $$ begin if to_regnamespace('@') is null then create schema @; end if; end $$;",
     include_str!("../sql/tables.sql"),
     include_str!("../sql/guards.sql"),
+    include_str!("../sql/indexes.sql"),
     include_str!("../sql/writes.sql"),
     include_str!("../sql/saves.sql"),
     include_str!("../sql/reads.sql"),
@@ -45,15 +46,19 @@ const CREATE: &str = concat!(
 pub(crate) const KEY_INDEX: &str = "heads_by_key on @.heads using hash ((@.key_parts(key) ->> 0))";
 
 /// The *lift*: an online upgrade of a released schema's routines and views. They keep their arguments and columns, and
-/// no table changes, so released nodes keep working. The lock timeout is for a long query that holds a view.
+/// tables are only added, so released nodes keep working. The lock timeout is for a long query that holds a view.
 const LIFT: &str = concat!(
     "select pg_advisory_xact_lock(hashtext('millet @'));",
-    "select set_config('lock_timeout', '1s', true);",
+    "select set_config('lock_timeout', '1s', true), set_config('citus.multi_shard_modify_mode', 'sequential', true);",
     include_str!("../sql/guards.sql"),
+    include_str!("../sql/indexes.sql"),
     include_str!("../sql/writes.sql"),
     include_str!("../sql/saves.sql"),
     include_str!("../sql/views.sql"),
 );
+
+/// Only a schema that this build has made or lifted has it.
+pub(crate) const NEWEST_ROUTINE: &str = "follow_indexes";
 
 /// Logs in to the primary, and checks the schema or the right to make it. It writes nothing.
 ///
@@ -82,8 +87,12 @@ pub async fn drop_schema(settings: &Settings, deps: &Deps) -> Result<(), Error> 
 
 /// Whether the schema has the newest routine.
 pub(crate) async fn is_lifted(connection: &mut Connection) -> Result<bool, Failure> {
-    const ASK: &str = "select to_regproc('@.system_id') is not null as is_lifted";
-    column(&only(connection.query(ASK, &[]).await?)?, "is_lifted")
+    has_routine(connection, NEWEST_ROUTINE).await
+}
+
+async fn has_routine(connection: &mut Connection, name: &str) -> Result<bool, Failure> {
+    const ASK: &str = "select to_regproc('@.' || $1) is not null as has_it";
+    column(&only(connection.query(ASK, &[&name]).await?)?, "has_it")
 }
 
 /// Applies [`LIFT`] if the schema needs it, and returns whether it has. Without the right or the locks, the node works
@@ -102,7 +111,7 @@ pub(crate) async fn lift(connection: &mut Connection) -> Result<bool, Failure> {
 
 /// The system identifier of the server that has this stamp. `None` if the server or a released schema does not show it.
 pub(crate) async fn system_id(connection: &mut Connection, stamp: &str) -> Result<Option<i64>, Failure> {
-    if !is_lifted(connection).await? {
+    if !has_routine(connection, "system_id").await? {
         return Ok(None);
     }
     column(&only(connection.query("select @.system_id(..)", &[&stamp]).await?)?, "system_id")

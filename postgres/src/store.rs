@@ -12,6 +12,7 @@ use millet_core::{
     store::{
         Change, Commit, Incoming, MessageId, MovePhase, MoveSource, Page, Part, RowPage, RowRange, Scan,
         Scanned, StateStore, StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
 };
 
@@ -328,6 +329,14 @@ impl StateStore for PostgresStore {
             self.route(Requester::Nobody, |source| source.scan(scan.clone()), read).await
         })
     }
+
+    fn index(&self, request: IndexRequest) -> Answer<'_, IndexAnswer> {
+        Box::pin(async move {
+            let request = &request;
+            let ask = |link: Arc<Link>| async move { link.index(request.clone()).await };
+            self.route(Requester::Nobody, |source| source.index(request.clone()), ask).await
+        })
+    }
 }
 
 impl<'a> Requester<'a> {
@@ -345,7 +354,7 @@ impl<'a> Requester<'a> {
 
 async fn commit(link: Arc<Link>, commit: Commit) -> Result<(), StoreError> {
     copy::before_commit(&link, &commit).await?;
-    link.commit(commit).await
+    link.commit(link.fit_to_schema(commit).await?).await
 }
 
 async fn refresh_loop(store: Weak<PostgresStore>) {

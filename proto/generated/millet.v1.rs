@@ -4907,6 +4907,44 @@ impl ::prost::Name for StateSealResponse {
         "/millet.v1.StateSealResponse".into()
     }
 }
+/// Requests and answers have the form that the log keeps: a version byte, then postcard.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateIndexRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub request: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "15")]
+    pub forwarded: bool,
+}
+impl ::prost::Name for StateIndexRequest {
+    const NAME: &'static str = "StateIndexRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateIndexRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateIndexRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateIndexResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub answer: ::prost::bytes::Bytes,
+    /// Instead of an answer: why the store has refused a change.
+    #[prost(message, optional, tag = "2")]
+    pub refusal: ::core::option::Option<StateOpResult>,
+}
+impl ::prost::Name for StateIndexResponse {
+    const NAME: &'static str = "StateIndexResponse";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateIndexResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateIndexResponse".into()
+    }
+}
 /// Generated client implementations.
 pub mod state_client {
     #![allow(
@@ -5086,6 +5124,28 @@ pub mod state_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Seal"));
             crate::unary::call(&mut self.inner, req, path, codec).await
         }
+        /// Reads or changes an index. UNIMPLEMENTED until every member knows indexes; nothing is done then.
+        pub async fn index(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StateIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateIndexResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Index");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Index"));
+            crate::unary::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5130,6 +5190,14 @@ pub mod state_server {
             request: tonic::Request<super::StateSealRequest>,
         ) -> std::result::Result<
             tonic::Response<super::StateSealResponse>,
+            tonic::Status,
+        >;
+        /// Reads or changes an index. UNIMPLEMENTED until every member knows indexes; nothing is done then.
+        async fn index(
+            &self,
+            request: tonic::Request<super::StateIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateIndexResponse>,
             tonic::Status,
         >;
     }
@@ -5367,6 +5435,49 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
+                        let (method, codec) = crate::unary::boxed(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.State/Index" => {
+                    #[allow(non_camel_case_types)]
+                    struct IndexSvc<T: State>(pub Arc<T>);
+                    impl<T: State> tonic::server::UnaryService<super::StateIndexRequest>
+                    for IndexSvc<T> {
+                        type Response = super::StateIndexResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StateIndexRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as State>::index(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IndexSvc(inner);
                         let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

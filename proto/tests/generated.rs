@@ -70,7 +70,7 @@ fn box_unary_calls(code: &str) -> String {
     boxed
 }
 
-const FILES: [&str; 22] = [
+const FILES: [&str; 23] = [
     "common",
     "links",
     "meta",
@@ -90,6 +90,7 @@ const FILES: [&str; 22] = [
     "millet/admin/v1/placement",
     "millet/admin/v1/reminder",
     "millet/admin/v1/inbox",
+    "millet/admin/v1/index",
     "millet/admin/v1/data",
     "millet/admin/v1/store",
     "millet/admin/v1/task",

@@ -232,6 +232,12 @@ impl RuntimeBuilder {
         self.types.iter().filter(|r| r.is_hosted_at(&self.site))
     }
 
+    /// Whether a hosted type has a unique index.
+    #[doc(hidden)]
+    pub fn has_unique_index(&self) -> bool {
+        self.hosted().flat_map(|r| r.grain.indexes).any(|index| index.name.is_unique)
+    }
+
     /// What the gateway has to know of every hosted type.
     pub fn services(&self) -> Vec<ServiceInfo> {
         self.hosted().map(|r| r.service).collect()
@@ -336,6 +342,7 @@ impl RuntimeBuilder {
         timers.start();
         for host in hosts.by_name.values() {
             host.start();
+            host.keep_indexes();
         }
         let runtime =
             Arc::new(Runtime { deps, hosts, bindings, services, expected_loads: Default::default() });

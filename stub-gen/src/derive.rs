@@ -11,6 +11,8 @@ use syn::{
     spanned::Spanned as _,
 };
 
+use crate::index::{INDEXES, Index};
+
 /// Expands the derive; an error becomes a compiler error that names the fix.
 pub fn expand(item: TokenStream) -> TokenStream {
     try_expand(item.clone()).unwrap_or_else(|error| {
@@ -35,7 +37,7 @@ fn placeholder(item: TokenStream) -> Option<TokenStream> {
 }
 
 fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
-    let DeriveInput { attrs, ident: name, generics, data, .. } = syn::parse2(item)?;
+    let DeriveInput { attrs, vis, ident: name, generics, data, .. } = syn::parse2(item)?;
     let (Data::Struct(data), true) = (data, generics.params.is_empty()) else {
         return Err(Error::new(
             name.span(),
@@ -47,13 +49,25 @@ fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
     // Users' expressions cannot name it, so they cannot declare a state that is not visited.
     let create = Ident::new("_create", Span::mixed_site());
     let (mut values, mut states, mut names) = (Vec::new(), Vec::new(), Vec::new());
-    let mut tasks = None;
+    let (mut tasks, mut indexes, mut constants) = (None, Vec::new(), Vec::new());
     for (field, member) in data.fields.iter().zip(data.fields.members()) {
-        let value = match Source::read(field)? {
+        let source = Source::read(field)?;
+        let own = read_indexes(field, &source, &indexes)?;
+        let value = match source {
             Source::State(state) => {
                 state.claim_names(&mut names)?;
                 states.push(member.clone());
-                state.declare(&root, &field.ty, &create)
+                let stored_name = state.formerly.as_ref().unwrap_or(&state.name).value();
+                constants
+                    .extend(own.iter().map(|index| index.constant((&root, &service), &vis, &stored_name)));
+                let declared = state.declare(&root, &field.ty, &create);
+                let definitions = own.iter().map(|index| index.definition(&field.ty));
+                match own.is_empty() {
+                    true => declared,
+                    false => {
+                        quote!(#root::rt::indexes::with_indexes(#declared, || ::std::vec![#(#definitions),*]))
+                    }
+                }
             }
             Source::Tasks if tasks.replace(member.clone()).is_some() => {
                 return Err(Error::new_spanned(
@@ -69,16 +83,26 @@ fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
             Source::Value(value) => value,
         };
         values.push(quote!(#member: #value));
+        indexes.extend(own);
     }
+    let declared = indexes.iter().map(|index| &index.constant);
+    let (constants, declared) = (!indexes.is_empty())
+        .then(|| {
+            let list = quote!(const INDEXES: &'static [#root::rt::indexes::DeclaredIndex] = &[#(Self::#declared.declared()),*];);
+            (quote!(impl #name { #(#constants)* }), list)
+        })
+        .unzip();
     let (methods, tasks) = (settings.methods(&root), tasks.iter());
     Ok(quote! {
         #(impl #root::rt::tasks::HasTasks for #name {
             fn tasks(&mut self) -> &mut #root::rt::tasks::Tasks { &mut self.#tasks }
         })*
+        #constants
         #[automatically_derived]
         impl #root::rt::Grain for #name {
             type Service = #service;
             const CHECKS_KEY_KIND: bool = true;
+            #declared
             fn create(#create: &mut #root::rt::Create<'_, Self>) -> Self {
                 Self { #(#values),* }
             }
@@ -88,6 +112,35 @@ fn try_expand(item: TokenStream) -> syn::Result<TokenStream> {
             #methods
         }
     })
+}
+
+/// The `#[index]` attributes of a field. `earlier` has those of the fields before it.
+fn read_indexes(field: &Field, source: &Source, earlier: &[Index]) -> syn::Result<Vec<Index>> {
+    let mut own = Vec::<Index>::new();
+    for attribute in field.attrs.iter().filter(|a| a.path().is_ident("index")) {
+        let index: Index = attribute.parse_args()?;
+        let why = match source {
+            Source::State(state) if state.is_secret => {
+                "an index would show this secret state; index another state"
+            }
+            Source::State(state) if state.store() != "default" => {
+                "an indexed state must be in the store \"default\""
+            }
+            _ if earlier.iter().chain(&own).any(|other| other.name() == index.name()) => {
+                "this name is in use; give each index a name of its own"
+            }
+            _ if earlier.len() + own.len() >= INDEXES => "a grain type may have 32 indexes; remove one",
+            Source::State(_) => {
+                own.push(index);
+                continue;
+            }
+            Source::Resource | Source::Tasks | Source::Value(_) => {
+                "put #[index] on a field that has #[state(\"name\")]"
+            }
+        };
+        return Err(Error::new_spanned(attribute, why));
+    }
+    Ok(own)
 }
 
 /// What `#[grain(…)]` on the struct says.
@@ -205,6 +258,7 @@ struct State {
     name: LitStr,
     store: Option<LitStr>,
     formerly: Option<LitStr>,
+    is_secret: bool,
     /// Calls of the field's own methods, such as `.secret()`.
     calls: TokenStream,
 }
@@ -214,13 +268,15 @@ impl Parse for State {
         let name = input
             .parse::<LitStr>()
             .map_err(|e| Error::new(e.span(), "begin with the stored name: #[state(\"name\")]"))?;
-        let mut state = Self { name, store: None, formerly: None, calls: TokenStream::new() };
+        let mut state =
+            Self { name, store: None, formerly: None, is_secret: false, calls: TokenStream::new() };
         while !input.is_empty() {
             input.parse::<Token![,]>()?;
             if input.is_empty() {
                 break;
             }
             let word: Ident = input.parse()?;
+            state.is_secret |= word == "secret";
             if word == "store" {
                 set(&mut state.store, input)?;
             } else if word == "formerly" {
@@ -282,6 +338,12 @@ mod tests {
             (r#"struct G(#[state("a")] P, #[state("b", formerly = "a")] P);"#, "is in use"),
             (r#"#[state("a")] struct G;"#, "on a field"),
             (r#"#[grain(name = "G")] struct G;"#, "on its impl block"),
+            (r#"struct G(#[state("a", secret)] #[index(A: u8 = f)] P);"#, "this secret state"),
+            (r#"struct G(#[state("a", store = "b")] #[index(A: u8 = f)] P);"#, "in the store"),
+            (r#"struct G(#[state("a")] #[index(A: u8 = f)] #[index(a: u8 = f)] P);"#, "is in use"),
+            (r#"struct G(#[state("a")] #[index(a = f)] P);"#, "write #[index(BY_TOTAL"),
+            (r#"struct G(#[state("a")] #[index(A: u8 = f, unique, unique)] P);"#, "given twice"),
+            ("struct G(#[index(A: u8 = f)] P);", "a field that has #[state"),
             ("#[grain(options = a, options = b)] struct G;", "given twice"),
         ] {
             let error = super::try_expand(item.parse().unwrap()).expect_err(item).to_string();

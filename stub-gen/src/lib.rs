@@ -16,6 +16,7 @@ mod formerly;
 #[cfg(feature = "proto")]
 pub mod gdscript;
 pub mod grain;
+mod index;
 pub mod interface;
 pub mod ir;
 mod marks;

@@ -2,6 +2,7 @@
 //!
 //! - [`reminders`]: calls that are stored, and made when they are due.
 //! - [`counters`]: named counters, and blocks of ids.
+//! - [`indexes`]: typed queries across grains, and claims of unique keys.
 //! - [`tasks`]: processes of many steps, which a grain stores in a table.
 //! - [`topics`]: stored messages with partitions and cursors.
 //! - [`players`]: the users and rooms behind players' connections.
@@ -17,6 +18,7 @@
 
 pub mod counters;
 pub mod data;
+pub mod indexes;
 pub mod jobs;
 pub mod outbox;
 pub mod players;

@@ -1,5 +1,6 @@
 //! Tests of Millet's own grains, on whole nodes.
 
+mod indexes;
 mod jobs;
 mod outbox;
 mod push;

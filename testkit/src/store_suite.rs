@@ -5,6 +5,7 @@
 
 mod commits;
 mod inboxes;
+mod indexes;
 mod scans;
 mod tables;
 
@@ -14,7 +15,7 @@ use millet_core::{
     store::{StateStore, StoreError, Stored, Token, Version, Write},
 };
 
-pub use self::{commits::run_commits, scans::run_move_source};
+pub use self::{commits::run_commits, indexes::run_indexes, scans::run_move_source};
 
 /// Runs the cases of rows, inboxes, scans and erasing, each on a fresh store.
 ///
@@ -348,6 +349,7 @@ mod tests {
         run_commits(async || MemoryStore::new()).await;
         run_tables(async || MemoryStore::new()).await;
         run_budgets(async || MemoryStore::new()).await;
+        run_indexes(async || MemoryStore::new()).await;
         run_move_source(async || MemoryStore::new()).await;
     }
 

@@ -194,6 +194,12 @@ impl Part {
         &self.rows
     }
 
+    /// Those rows without the ones that carry index entries, which come last in the part of a turn.
+    #[doc(hidden)]
+    pub fn table_rows(&self) -> &[RowChange] {
+        &self.rows[..self.rows.partition_point(|(key, _)| !super::listing::is_reserved(key))]
+    }
+
     /// The messages that it adds.
     pub fn sent(&self) -> &[Outgoing] {
         &self.sent

@@ -64,6 +64,7 @@ pub struct RowPage {
 /// The beginning of a list. It has at least one item if there is one, at most [`limits::PAGE_ITEMS`] or the limit that
 /// was asked for, and no further item after [`limits::PAGE_BYTES`].
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Page<T> {
     /// The items, in order.
     pub items: Vec<T>,

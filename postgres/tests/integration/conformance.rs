@@ -12,7 +12,8 @@ use millet_testkit::{store_suite, until_async};
 
 use crate::rig::*;
 
-async fn conforms(make: impl AsyncFn() -> Arc<PostgresStore>) {
+/// A store that is moving has no indexes.
+async fn conforms(has_indexes: bool, make: impl AsyncFn() -> Arc<PostgresStore>) {
     let make = async || {
         let mut store = Some(make().await);
         let mut own = None;
@@ -28,13 +29,16 @@ async fn conforms(make: impl AsyncFn() -> Arc<PostgresStore>) {
     store_suite::run_commits(&make).await;
     store_suite::run_tables(&make).await;
     store_suite::run_budgets(&make).await;
+    if has_indexes {
+        store_suite::run_indexes(&make).await;
+    }
 }
 
 /// Shows G8.
 #[tokio::test]
 async fn the_store_conforms_on_any_server() {
     let Some(server) = AnyServer::find() else { return };
-    conforms(async || store(&server.new_schema())).await;
+    conforms(true, async || store(&server.new_schema())).await;
     server.clean().await;
 }
 
@@ -46,7 +50,7 @@ async fn p7_it_conforms_behind_pgbouncer_during_a_move_whatever_the_isolation_an
          create database millet owner millet template template0 locale_provider icu icu_locale 'en'",
     );
     let Some(bouncer) = server.bouncer() else { return };
-    conforms(async || {
+    conforms(false, async || {
         let built_in = Arc::new(MemoryStore::new());
         commit(&built_in, part(1, 5, 0, "old")).await.unwrap();
         let store = node(&new_schema(&bouncer.url()), "one", &built_in, deps());

@@ -23,14 +23,18 @@ pub struct Campaign<'a> {
     broken: BTreeSet<Rule>,
 }
 
+/// The seeds of `MILLET_PROGRAMS`, or else these.
+pub fn seeds(default: Range<u64>) -> Range<u64> {
+    std::env::var("MILLET_PROGRAMS").map_or(default, |text| {
+        let range = text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
+        range.expect("MILLET_PROGRAMS is a range of seeds, such as 0..40")
+    })
+}
+
 impl<'a> Campaign<'a> {
     /// Runs the seeds of `MILLET_PROGRAMS`, or else `seeds`. Panics after a violation, or if the run was vacuous.
     pub fn run(case_of: fn(u64) -> Case, seeds: Range<u64>, postgres: Option<&'a str>) {
-        let seeds = std::env::var("MILLET_PROGRAMS").map_or(seeds, |text| {
-            let range =
-                text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-            range.expect("MILLET_PROGRAMS is a range of seeds, such as 0..40")
-        });
+        let seeds = self::seeds(seeds);
         let is_contest = case_of(seeds.start).is_contest;
         let mut campaign = Self { postgres, is_contest, counts: Counts::default(), broken: BTreeSet::new() };
         seeds.clone().for_each(|seed| campaign.run_case(&case_of(seed)));

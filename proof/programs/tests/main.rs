@@ -2,7 +2,7 @@
 //!
 //! `generate` or `contest` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
 //! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small. A stored task has
-//! a `plan`, which `tasks` runs.
+//! a `plan`, which `tasks` runs. `indexed` has its own grains and histories.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
 
@@ -17,6 +17,7 @@ mod faults;
 mod generate;
 mod grains;
 mod history;
+mod indexed;
 mod interpreter;
 mod jobs;
 mod model;

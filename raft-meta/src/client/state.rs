@@ -10,12 +10,14 @@ use millet_core::{
     store::{
         Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
 };
 use millet_proto::state::{Done, Found, Op, Query};
 
-use self::requests::{Ops, Queries, Seals};
+use self::requests::{Indexes, Ops, Queries, Seals};
 use super::{ClientOptions, batch::Batcher, channels::Channels};
+use crate::state::indexes;
 
 /// The state store. Cheap to clone; its tasks end with the last clone.
 ///
@@ -31,6 +33,7 @@ pub struct StateClient {
     /// The same, for an upgrade from a build that has commits of fewer parts.
     wide_commits: Arc<Batcher<Ops>>,
     queries: Arc<Batcher<Queries>>,
+    indexes: Arc<Batcher<Indexes>>,
     seals: Arc<Batcher<Seals>>,
     channels: Arc<Channels>,
 }
@@ -48,6 +51,11 @@ impl StateClient {
             queries: Arc::new(Batcher::start(
                 Queries(Arc::clone(&channels)),
                 "state-query",
+                &options.spawner,
+            )),
+            indexes: Arc::new(Batcher::start(
+                Indexes(Arc::clone(&channels)),
+                "state-index",
                 &options.spawner,
             )),
             seals: Arc::new(Batcher::start(Seals(Arc::clone(&channels)), "state-seal", &options.spawner)),
@@ -231,6 +239,10 @@ impl StateStore for StateClient {
             let Found::Scan(page) = self.queries.ask(Query::Scan(scan)).await? else { return Err(unfit()) };
             Ok(page)
         })
+    }
+
+    fn index(&self, request: IndexRequest) -> BoxFuture<'_, Result<IndexAnswer, StoreError>> {
+        Box::pin(self.indexes.ask(indexes::encode_request(request)))
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::{META, Running, Shared, Step, change_request::PROBE_TIMEOUT};
 use crate::{
     identity::DataDir,
-    machine::{CHECKPOINT_LEVEL, Command, FEATURE_LEVEL},
+    machine::{CHECKPOINT_LEVEL, Command, FEATURE_LEVEL, HIGHEST_LEVEL},
 };
 
 /// The polling interval while the level can rise. An upgrade takes minutes.
@@ -27,11 +27,11 @@ const FAILED_POLLS: u32 = 3;
 const CATCH_UP_POLLS: u32 = 100;
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Saves the level in the data directory and, while this member leads `meta`, raises it as far as all members support.
-/// Ends with the member, or at this build's highest level.
+/// Saves the level in the data directory and, while this member leads `meta`, raises it as far as all members support,
+/// up to [`FEATURE_LEVEL`]. Ends with the member, or at this build's highest level.
 pub(super) async fn drive(shared: Weak<Shared>, running: Weak<Running>) {
     let (mut noted, mut failed_polls) = (0, 0_u32);
-    while noted < FEATURE_LEVEL {
+    while noted < HIGHEST_LEVEL {
         let (Some(here), Some(member)) = (shared.upgrade(), running.upgrade()) else { return };
         let level = member.machine.read().feature_level();
         let is_new = member.machine.read().cluster().is_none();
@@ -51,7 +51,7 @@ pub(super) async fn drive(shared: Weak<Shared>, running: Weak<Running>) {
                 Ok(known) => {
                     failed_polls = 0;
                     here.is_level_blocked.store(known < FEATURE_LEVEL, Relaxed);
-                    raise(&member, level, known).await;
+                    raise(&member, level, known.min(FEATURE_LEVEL)).await;
                 }
                 Err(why) => {
                     failed_polls = failed_polls.saturating_add(1);
@@ -102,6 +102,16 @@ impl Shared {
 }
 
 impl Running {
+    /// Raises the cluster to a level that it does not reach by itself. False unless all members are known to support it.
+    pub(crate) async fn raise_level_to(&self, wanted: u32) -> bool {
+        let is_known = self.level_of_all().await.is_ok_and(|known| known >= wanted);
+        if is_known {
+            let level = self.machine.read().feature_level();
+            raise(self, level, wanted).await;
+        }
+        is_known
+    }
+
     /// Asks all members, and returns the highest level that all support; 0 if a build reports none.
     async fn level_of_all(&self) -> Result<u32, String> {
         // A joining member is asked once it has joined.
@@ -120,6 +130,6 @@ impl Running {
             }
         });
         let levels = join_all(asked).await;
-        levels.into_iter().try_fold(FEATURE_LEVEL, |lowest, level| Ok(lowest.min(level?)))
+        levels.into_iter().try_fold(HIGHEST_LEVEL, |lowest, level| Ok(lowest.min(level?)))
     }
 }

@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 use super::running;
 use crate::{
     identity::Membership,
-    machine::{FEATURE_LEVEL, Secret},
+    machine::{HIGHEST_LEVEL, Secret},
     member::{MemberError, Shared},
 };
 
@@ -28,7 +28,7 @@ impl Bootstrap for Service {
     ) -> Result<Response<wire::InspectResponse>, Status> {
         let node = self.0.node().0;
         let Some(m) = self.0.membership() else {
-            let fresh = wire::InspectResponse { node, level: FEATURE_LEVEL, ..Default::default() };
+            let fresh = wire::InspectResponse { node, level: HIGHEST_LEVEL, ..Default::default() };
             return Ok(Response::new(fresh));
         };
         let (initialized, start) = match self.0.running() {
@@ -46,7 +46,7 @@ impl Bootstrap for Service {
             members,
             initialized,
             node,
-            level: FEATURE_LEVEL,
+            level: HIGHEST_LEVEL,
             start,
         }))
     }

@@ -1,6 +1,8 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
 //! read the applied state. Rows at a version that their owner names need only a recent read index.
 
+mod index;
+
 use std::{io, sync::Arc, time::Duration};
 
 use millet_core::store::{StoreError, Version};
@@ -192,13 +194,18 @@ impl Service {
             }
             None => propose(running, StateCommand::Batch(ops)).await?,
         };
+        self.note_quota(&mut results);
+        Ok(results)
+    }
+
+    /// Clients know a refusal for the quota as `Full`.
+    fn note_quota(&self, results: &mut [StateResult]) {
         for error in results.iter_mut().filter_map(|result| result.as_mut().err()) {
             if let StoreError::OverQuota(why) = error {
                 *error = StoreError::Full(std::mem::take(why));
                 self.0.quota.note_refusal(error);
             }
         }
-        Ok(results)
     }
 
     async fn batch_here(
@@ -268,6 +275,13 @@ impl State for Service {
             message.queries.into_iter().map(Query::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
         let found = query(&running, queries.into()).await?;
         Ok(Response::new(wire::StateReadResponse { found: found.into_iter().map(Into::into).collect() }))
+    }
+
+    async fn index(
+        &self,
+        request: Request<wire::StateIndexRequest>,
+    ) -> Result<Response<wire::StateIndexResponse>, Status> {
+        self.serve_index(request.into_inner()).await
     }
 
     async fn seal(

@@ -1,4 +1,4 @@
-//! The state store while a member's build keeps the feature level below that of commits (R24) or checkpoints (S5).
+//! The state store while a member's build keeps the feature level below that of commits (R24), checkpoints (S5) or indexes.
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 use std::{
@@ -11,7 +11,10 @@ use std::{
 
 use millet_core::{
     SessionId, limits,
-    store::{Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Version, Write},
+    store::{
+        Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Version, Write,
+        index::{IndexId, IndexStore, IndexUpdate},
+    },
 };
 use millet_proto::wire::{
     self,
@@ -21,7 +24,7 @@ use millet_proto::wire::{
 use millet_raft_meta::{
     Member,
     client::{ClientOptions, StateClient},
-    machine::{CHECKPOINT_LEVEL, COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
+    machine::{CHECKPOINT_LEVEL, COMMIT_LEVEL, INDEX_LEVEL, WIDE_COMMIT_LEVEL},
 };
 use millet_testkit::{TokioSpawner, until_async, until_ok};
 use tonic::{
@@ -145,6 +148,28 @@ async fn s5_snapshot_files_stay_until_every_member_knows_checkpoints() {
     level.store(CHECKPOINT_LEVEL, Relaxed);
     until_async("the files go", async || save().await.iter().all(|size| size.snapshot_bytes == 0), LIMIT)
         .await;
+    a.abandon().await;
+    b.abandon().await;
+}
+
+/// Until then a member can still be rolled back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r24_only_the_first_index_raises_the_level_and_only_if_every_member_knows_it() {
+    let (dir, level) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU32::new(INDEX_LEVEL - 1)));
+    let (a, at_a) = start(&dir.path().join("a"), &level, &Settings::default()).await;
+    let (b, at_b) = start(&dir.path().join("b"), &level, &Settings::default()).await;
+    let (members, spawner) = (vec![at_a, at_b], Arc::new(TokioSpawner::current()));
+    let cluster = a.init(&members).await.unwrap().cluster;
+    let client = StateClient::new(&ClientOptions { cluster, members, dial: dial(), spawner });
+    let (store, ty) = (IndexStore(&client), player(1).ty);
+    let update = || IndexUpdate { ty: ty.clone(), id: IndexId(1), registration: None, sources: Vec::new() };
+    let is_refused = async || matches!(store.update(update()).await, Err(StoreError::Unsupported(_)));
+    until_async("an older member refuses indexes", is_refused, LIMIT).await;
+
+    level.store(INDEX_LEVEL, Relaxed);
+    assert!(store.list(&ty).await.is_err(), "a read raises no level");
+    assert!(!until_ok("an update", async || store.update(update()).await, LIMIT).await);
+    assert_eq!(until_ok("a read", async || store.list(&ty).await, LIMIT).await, []);
     a.abandon().await;
     b.abandon().await;
 }

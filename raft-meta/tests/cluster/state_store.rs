@@ -36,6 +36,7 @@ fn the_conformance_suite_passes_over_the_wire() {
         store_suite::run_commits(&make).await;
         store_suite::run_tables(&make).await;
         store_suite::run_budgets(&make).await;
+        store_suite::run_indexes(&make).await;
         store_suite::run_move_source(&make).await;
         last.into_inner().unwrap().end().await;
     });

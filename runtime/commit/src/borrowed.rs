@@ -134,8 +134,11 @@ impl<'a> BorrowedGrain<'a> {
 
     /// Rolls back all changes and sends since `undo`.
     pub(crate) fn restore(&mut self, undo: &Undo) {
-        self.active.state().sent = Default::default();
-        self.active.state().on_commit.clear();
+        let mut state = self.active.state();
+        (state.sent, state.claims) = Default::default();
+        let on_commit = std::mem::take(&mut state.on_commit);
+        drop(state);
+        drop(on_commit);
         let restored = if self.lent.is_broken() { Ok(()) } else { undo.restore(&mut self.fields()) };
         if let Err(why) = restored {
             self.active.end(format!("a turn could not be rolled back: {why}"));

@@ -15,6 +15,7 @@
 //! | `inbox`, `sweeps`, `message` | sends, as a transactional outbox (G9) |
 //! | `once`, `tries` | idempotency keys (G11); request ids that stay the same in a retry |
 //! | `history`, `recording` | an undo log for each grain (G13) |
+//! | `indexes` | queries across grains, and the job that fills their entries (G16) |
 //! | `rules` | the decisions of these features, as pure code |
 //! | `borrowed`, `dormancy` | exclusive access to a grain between turns; an activation without a grain |
 //! | `wire`, `answering` | requests between nodes, and their dispatch |
@@ -44,6 +45,7 @@ mod errors;
 pub mod fields;
 pub mod history;
 pub mod inbox;
+pub mod indexes;
 mod lent;
 mod message;
 mod node;

@@ -6,7 +6,7 @@ use std::{
     task::Waker,
 };
 
-use crate::fields::{PagedTable, moved_rows::MovedRows};
+use crate::fields::{PagedTable, indexed::Claim, moved_rows::MovedRows};
 use millet_core::{
     BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, RequestId, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
@@ -64,6 +64,8 @@ pub(crate) struct State {
     values: Vec<(&'static str, (Version, u128))>,
     /// What the transaction that holds the grain does to it if it commits.
     pub(crate) on_commit: Vec<Box<dyn FnOnce() + Send>>,
+    /// The unique keys that it has claimed for the grain (K4).
+    pub(crate) claims: Vec<Claim>,
     /// `None` until it is opened, and while a `BorrowedGrain` has it.
     pub(crate) requests: Option<Box<Requests>>,
     /// Changes with each exclusive turn, while a view is watched.

@@ -9,7 +9,10 @@ use std::{any::Any, sync::Arc};
 use millet_commit::fields::field::Visitor;
 use millet_core::{BootTime, BoxFuture, Key};
 
-use super::{Batch, any_ctx::AnyCtx, memory::PackedMemory, options::EndReason, slots::Slot, source::Source};
+use super::{
+    Batch, any_ctx::AnyCtx, indexes::DeclaredIndex, memory::PackedMemory, options::EndReason, slots::Slot,
+    source::Source,
+};
 use crate::calling::{message::Message, service::ServiceTable};
 
 /// A piece of work that runs as an exclusive turn.
@@ -58,5 +61,6 @@ pub(crate) type Made = (Box<dyn AnyGrain>, Vec<Arc<Slot>>);
 pub(crate) struct GrainTable {
     pub(crate) service: &'static ServiceTable,
     pub(crate) migrates: bool,
+    pub(crate) indexes: &'static [DeclaredIndex],
     pub(crate) create: fn(&Key, &dyn Source) -> Made,
 }

@@ -58,6 +58,11 @@ impl Activation {
         self.host.options.history.is_some()
     }
 
+    /// Whether an operator's writes need more than the store: entries of a history or of indexes.
+    pub(crate) fn records_operators(&self) -> bool {
+        self.has_history() || !self.host.grain.indexes.is_empty()
+    }
+
     /// Whether anything waits in its two queues.
     pub(crate) fn is_wanted(&self) -> bool {
         self.flags.has_system_work()

@@ -25,6 +25,7 @@ pub(crate) mod failures;
 pub(crate) mod fence;
 pub(crate) mod flags;
 pub(crate) mod host;
+pub(crate) mod indexes;
 pub(crate) mod layout;
 pub(crate) mod limit;
 pub(crate) mod memory;

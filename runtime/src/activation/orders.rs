@@ -88,7 +88,7 @@ pub struct Holder {
     pub version: u32,
     /// Makes calls under its lease.
     pub out: Detached,
-    /// Records writes, if its type has history.
+    /// Records writes, if its type has history or indexes.
     pub history: Option<millet_commit::Active>,
 }
 

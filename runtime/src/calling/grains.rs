@@ -12,6 +12,12 @@ use crate::{Address, Addressee, GrainRef, Hosted, deps::Deps};
 pub struct Grains(pub(crate) Arc<Deps>);
 
 impl Grains {
+    /// Its node, outside of any grain.
+    #[doc(hidden)]
+    pub fn detached(&self) -> crate::Detached {
+        crate::Detached { deps: self.0.clone(), from: None }
+    }
+
     /// A reference to a grain. Each call is a new request, with the default deadline and no user.
     pub fn get<S: Addressable<Interface: Hosted>>(
         &self,

@@ -2,6 +2,7 @@
 
 use std::{marker::PhantomData, sync::Arc};
 
+use millet_commit::fields::indexed::{Definition, Indexable, Indexes};
 use millet_core::Key;
 
 use crate::{
@@ -130,6 +131,14 @@ impl<K: RowKey + Clone, V: RowValue + Clone> StoredField for PagedTable<K, V> {
     fn declare<G: Grain>(c: &mut Create<'_, G>, store: &str, name: &'static str) -> Self {
         c.paged_table_in(store, name)
     }
+}
+
+/// Gives a field that was just declared its indexes. `#[derive(Grain)]` calls this.
+pub fn with_indexes<F: Indexable>(mut field: F, all: fn() -> Vec<Definition>) -> F {
+    if let Err(why) = Indexes::declare(&mut field, all) {
+        refuse(why);
+    }
+    field
 }
 
 fn new_slot(

@@ -23,7 +23,10 @@ use std::future::Future;
 
 use crate::{
     Create, Ctx, PackedMemory,
-    activation::options::{EndReason, GrainOptions},
+    activation::{
+        indexes::DeclaredIndex,
+        options::{EndReason, GrainOptions},
+    },
     calling::Hosted,
     state::persistent::Persist,
 };
@@ -60,6 +63,10 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// have such a call in a branch that never runs.
     #[doc(hidden)]
     const CHECKS_KEY_KIND: bool = false;
+
+    /// Its `#[index]` attributes. Only the derive sets it.
+    #[doc(hidden)]
+    const INDEXES: &'static [DeclaredIndex] = &[];
 
     /// Ownership, placement, bounds. Called once, when the type is registered.
     fn options() -> GrainOptions {

@@ -235,3 +235,8 @@ impl AnyCtx {
         self.act.active().send(to, due_ms, message).inspect(|()| self.note_act())
     }
 }
+
+/// The transaction that a turn has joined, if any.
+pub fn transaction_of<G: Grain>(ctx: &Ctx<G>) -> Option<std::sync::Arc<millet_commit::transaction::Scope>> {
+    ctx.any.act.commits()?.scope()
+}

@@ -73,7 +73,7 @@ impl Activation {
         let from =
             Some((Sender { session: token.session, epoch: Some(token.epoch) }, Arc::downgrade(&fence)));
         let out = Detached { deps: self.host.deps.clone(), from };
-        let history = self.has_history().then(|| self.active());
+        let history = self.records_operators().then(|| self.active());
         Holder { token, shard: lease.shard, version: *self.host.options.versions.end(), out, history }
     }
 }
@@ -85,7 +85,7 @@ async fn written(
     write: &StateWrite,
 ) -> Outcome {
     let slot = named(slots, &write.state)?;
-    let recording = act.has_history().then(|| act.active().recording(OperatorWrite::State)).flatten();
+    let recording = act.records_operators().then(|| act.active().recording(OperatorWrite::State)).flatten();
     let recorded = recording.map(|store| Slot::new(slot.name, store));
     let (act, slot) = (&**act, recorded.as_deref().unwrap_or(slot));
     let until = act.host.deps.clock.boottime().after(GRACE);

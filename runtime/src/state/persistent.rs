@@ -3,6 +3,7 @@
 //! `Mode` says when a state is saved. `save_policy` acts on it.
 
 use std::{
+    any::Any,
     fmt,
     ops::{Deref, DerefMut},
     sync::Arc,
@@ -10,10 +11,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_codec::json::Kept;
 use millet_commit::fields::{
     Rows,
     field::{Digest, Field, Mode, StateOrTable},
+    indexed::{Indexable, Remembered},
     slots::Slot,
     stored::{RowValue, Storable},
 };
@@ -40,8 +41,8 @@ pub struct Persistent<T> {
     version: Version,
     /// Of the value that the store has at `version`, if that is known.
     digest: Option<Digest>,
-    /// Stored fields that this build does not know.
-    kept: Option<Box<Kept>>,
+    /// Stored fields that this build does not know, and its index entries.
+    remembered: Remembered,
     mode: Packed,
     edit: Edit,
     /// [`AWAITS_COMMIT`] and [`MAY_BE_SWEPT`].
@@ -88,7 +89,7 @@ impl<T: Default> Persistent<T> {
             slot,
             version: Version(0),
             digest: None,
-            kept: None,
+            remembered: Remembered::default(),
             mode: Packed::THROUGH,
             edit: Edit::None,
             marks: 0,
@@ -97,16 +98,11 @@ impl<T: Default> Persistent<T> {
 
     /// Its next save removes the stored value, unless it is changed before.
     pub(crate) fn mark_cleared(&mut self) {
-        if let Some(kept) = &self.kept {
+        if let Some(kept) = self.remembered.kept() {
             self.slot.note_dropped(&kept.all());
         }
-        self.reset();
-        self.edit = Edit::Cleared;
-    }
-
-    /// Resets the value to its default, for a state with nothing stored.
-    fn reset(&mut self) {
-        (self.value, self.kept) = (T::default(), None);
+        self.remembered.keep(None);
+        (self.value, self.edit) = (T::default(), Edit::Cleared);
     }
 }
 
@@ -224,6 +220,18 @@ impl<T: Storable> StateOrTable for Persistent<T> {
 }
 
 #[doc(hidden)]
+impl<T: Storable> Indexable for Persistent<T> {
+    type Value = T;
+    fn decode(slot: &Slot, _: &[u8], json: &[u8]) -> Result<T, String> {
+        Ok(slot.decode(json)?.value)
+    }
+    fn open(field: &mut dyn Field) -> Option<(&dyn Any, &mut Remembered)> {
+        let state = (field as &mut dyn Any).downcast_mut::<Self>()?;
+        Some((&state.value, &mut state.remembered))
+    }
+}
+
+#[doc(hidden)]
 impl<T: Storable> Field for Persistent<T> {
     fn slot(&self) -> &Arc<Slot> {
         &self.slot
@@ -261,24 +269,26 @@ impl<T: Storable> Field for Persistent<T> {
         self.digest
     }
     fn encode(&mut self) -> Result<Bytes, String> {
-        let (json, kept) = self.slot.encode(&self.value, self.kept.as_deref())?;
+        let (json, kept) = self.slot.encode(&self.value, self.remembered.kept())?;
         self.slot.check_plain(&json)?;
-        self.kept = kept.map(Box::new);
+        self.remembered.keep(kept);
         Ok(json)
     }
     fn show(&self, limit: usize) -> Result<String, String> {
-        self.slot.show(&self.value, self.kept.as_deref(), limit)
+        self.slot.show(&self.value, self.remembered.kept(), limit)
     }
     fn load(&mut self, version: Version, value: Option<&[u8]>) -> Result<(), String> {
         (self.version, self.digest) = (version, value.map(Digest::of));
-        match value {
-            None => self.reset(),
+        let kept;
+        (self.value, kept) = match value {
+            None => (T::default(), None),
             Some(json) => {
                 self.slot.check_plain(json)?;
                 let loaded = self.slot.decode(json)?;
-                (self.value, self.kept) = (loaded.value, loaded.kept.map(Box::new));
+                (loaded.value, loaded.kept)
             }
-        }
+        };
+        self.remembered.keep(kept);
         (self.edit, self.marks) =
             (Edit::None, if value.is_none() && version > Version(0) { MAY_BE_SWEPT } else { 0 });
         Ok(())

@@ -22,7 +22,12 @@ use crate::{
 
 impl GrainTable {
     pub(crate) const fn of<G: Grain>() -> Self {
-        Self { service: ServiceTable::of::<G::Service>(), migrates: G::MIGRATES, create: create::<G> }
+        Self {
+            service: ServiceTable::of::<G::Service>(),
+            migrates: G::MIGRATES,
+            indexes: G::INDEXES,
+            create: create::<G>,
+        }
     }
 }
 
@@ -71,7 +76,7 @@ impl<G: Grain> AnyGrain for G {
         let place = Box::new_uninit();
         let future = Box::write(place, async move {
             let has_panicked = 'turn: {
-                // It is declared first, so that it is dropped after the method.
+                #[expect(clippy::needless_late_init, reason = "declared first, it is dropped after the method")]
                 let _guard;
                 let method = pin!(G::Service::write(&mut *self, Ctx::of(&ctx), msg));
                 if !PlainTurn::new(&ctx, method, name, None).await {

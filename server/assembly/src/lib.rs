@@ -107,6 +107,6 @@ pub mod rt {
         service::{Dispatch, Hosted, HostedMethod, Receiver, Reply, Sending, WireReply},
         slot::{Carry, SLOT_BYTES, Slot},
     };
-    pub use millet_system_grains::tasks::generated as tasks;
+    pub use millet_system_grains::{indexes::generated as indexes, tasks::generated as tasks};
     pub use tokio;
 }

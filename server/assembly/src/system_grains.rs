@@ -146,6 +146,17 @@ pub mod push {
     };
 }
 
+impl indexes::InCluster for Node {
+    fn node_for_queries(&self) -> millet_runtime::Detached {
+        self.runtime().detached()
+    }
+}
+
+/// Queries across grains, by the keys that `#[index]` declares.
+pub mod indexes {
+    pub use millet_system_grains::indexes::{Entry, InCluster, Index, Page, Query, StartsWith};
+}
+
 /// Stored tasks: processes of many steps that outlive crashes and deploys.
 pub mod tasks {
     pub use millet_system_grains::tasks::{

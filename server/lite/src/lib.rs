@@ -5,6 +5,7 @@
 //! - `node`, `config`, `world`, `adapters`: how a node is put together (feature `server`).
 //! - `clients`, `reminders`: users, rooms and stored timers, as grains see them. `edge`: the gateway's parts.
 //! - `tasks`: processes of many steps that outlive crashes and deploys.
+//! - `indexes`: queries across grains.
 //! - `callers`: the verified token behind a call from outside.
 //! - `placement`: rules of one's own, and calls to many grains.
 //! - `testing`: clusters in one process, crashes, and time that a test moves.

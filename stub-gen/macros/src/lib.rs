@@ -89,6 +89,10 @@ pub fn interface(attribute: TokenStream, item: TokenStream) -> TokenStream {
 /// - `#[tasks]`: the `millet::tasks::Tasks` of a grain that has a `#[task]`.
 /// - `#[init(value)]`: starts as this expression.
 ///
+/// A state or table can also have indexes. `#[index(BY_TOTAL: u64 = |order| [order.total])]` declares the constant
+/// `BY_TOTAL`, a `millet::indexes::Index`. Its function returns a value's keys, and gets a table's row as `(key, value)`.
+/// `show: Type = function` adds a projection, `version = 2` has a changed index filled anew, and `unique` demands claims.
+///
 /// `#[grain(…)]` below the derive takes:
 ///
 /// - `options = GrainOptions::sharded(64)`;
@@ -97,7 +101,7 @@ pub fn interface(attribute: TokenStream, item: TokenStream) -> TokenStream {
 /// - `crate = some::path`, where `millet` is re-exported.
 ///
 /// Write `impl Grain` by hand for `migrates!`, for fields that depend on the key, and for states in nested structs.
-#[proc_macro_derive(Grain, attributes(grain, state, resource, init, tasks))]
+#[proc_macro_derive(Grain, attributes(grain, state, resource, init, tasks, index))]
 pub fn derive_grain(item: TokenStream) -> TokenStream {
     millet_stub_gen::derive::expand(item.into()).into()
 }

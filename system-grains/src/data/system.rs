@@ -12,7 +12,7 @@ use crate::data::stores::Place;
 /// What an export does with a state that it does not copy.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// The tail of a stream, which a crash loses too.
+    /// What a crash loses too, such as the tail of a stream, or what means nothing elsewhere.
     Omit,
     /// A user's [`Records`]: ban, kick and session numbers last, and connections do not.
     Disconnect,
@@ -24,8 +24,10 @@ pub(crate) const COUNTERS: &str = "millet.Counters";
 pub(crate) const PARTITIONS: &str = "millet.Topic";
 
 /// Each system type, with its states that are not copied as they are.
-const TYPES: [(&str, &[(&str, Rule)]); 13] = [
+const TYPES: [(&str, &[(&str, Rule)]); 16] = [
     ("millet.Bans", &[]),
+    // The index says who has a key. The count only orders claims.
+    ("millet.Claims", &[("granted", Rule::Omit)]),
     (COUNTERS, &[]),
     ("millet.Job", &[]),
     // The epoch in the id of a push only makes it unique.
@@ -39,6 +41,8 @@ const TYPES: [(&str, &[(&str, Rule)]); 13] = [
     (PARTITIONS, &[]),
     ("millet.TopicFeed", &[]),
     ("millet.TopicKeeper", &[]),
+    ("millet.TopicKeyFeed", &[]),
+    ("millet.TopicRouter", &[]),
     ("millet.Topics", &[]),
     ("millet.User", &[("session", Rule::Disconnect), ("stream", Rule::Omit)]),
 ];

@@ -3,9 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::future::try_join_all;
 use millet_core::{
     BoxFuture, Key,
-    store::{Commit, Part, StoreError},
+    store::{Commit, Part, StoreError, index::IndexAnswer},
 };
 use millet_proto::{
     state::{Done, Found, Op, Query, result_from_wire},
@@ -19,6 +20,7 @@ use crate::{
         channels::{Channels, Failure},
     },
     raft::MESSAGE_BYTES,
+    state::indexes,
 };
 
 /// What a part of a commit counts beside its names and [`Part::bytes`]. It also keeps a batch of tiny parts below the
@@ -199,6 +201,52 @@ impl Request for Seals {
 
     fn given_up(_: &Self::Op, why: Failure) -> Self::Answer {
         Err(failed_write(why))
+    }
+}
+
+/// Requests for indexes, encoded. Those of a batch are sent side by side, so that the leader confirms them together.
+pub(super) struct Indexes(pub Arc<Channels>);
+
+impl Indexes {
+    async fn send(
+        &self,
+        request: Bytes,
+        limit: Duration,
+    ) -> Result<Result<IndexAnswer, StoreError>, Failure> {
+        let answer = send(&self.0, limit, |mut client, cluster| async move {
+            client.index(wire::StateIndexRequest { cluster, request, forwarded: false }).await
+        });
+        let Some(wire::StateIndexResponse { answer, refusal }) = answer.await? else {
+            let why = "the metadata members have no indexes yet; if that lasts, upgrade and start them all";
+            return Ok(Err(StoreError::Unsupported(why.into())));
+        };
+        Ok(match (refusal.map(result_from_wire), indexes::decode_answer(&answer)) {
+            (Some(Ok(Err(refusal))), _) => Err(refusal),
+            (None, Some(answer)) => Ok(answer),
+            _ => Err(StoreError::Unavailable("the answer for an index is unreadable".into())),
+        })
+    }
+}
+
+impl Request for Indexes {
+    type Op = Bytes;
+    type Answer = Result<IndexAnswer, StoreError>;
+
+    fn weight(request: &Bytes) -> usize {
+        request.len()
+    }
+
+    fn attempt(
+        &self,
+        requests: Vec<Bytes>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+        Box::pin(try_join_all(requests.into_iter().map(move |request| self.send(request, limit))))
+    }
+
+    /// Every request may be repeated, whatever has become of it.
+    fn given_up(_: &Bytes, why: Failure) -> Self::Answer {
+        Err(failed_read(why))
     }
 }
 

@@ -24,7 +24,7 @@ pub use self::starts::{LogEnd, Met, Start, Starts};
 use self::text::{parse, write};
 use crate::{
     log::has_segments,
-    machine::{Secret, levels::FEATURE_LEVEL},
+    machine::{Secret, levels::HIGHEST_LEVEL},
 };
 
 /// The identity file's format: 2 has a feature level, 1 has none.
@@ -105,7 +105,7 @@ pub enum IdentityError {
     },
     /// The log may hold commands that this build does not know.
     #[error(
-        "data directory {dir} is used at feature level {found}, this build knows up to {FEATURE_LEVEL}; upgrade"
+        "data directory {dir} is used at feature level {found}, this build knows up to {HIGHEST_LEVEL}; upgrade"
     )]
     NewerLevel {
         /// The path of the data directory.
@@ -207,7 +207,7 @@ impl DataDir {
             }
             Err(e) => return Err(at(&file)(e)),
         };
-        if identity.level > FEATURE_LEVEL {
+        if identity.level > HIGHEST_LEVEL {
             return Err(IdentityError::NewerLevel { dir: dir.to_owned(), found: identity.level });
         }
         if identity.membership.is_none()
@@ -438,16 +438,16 @@ mod tests {
         };
         first.levelled(UNNOTED_LEVEL).expect("written");
         assert_eq!(format(&disk), "format=1", "builds of that level still open it");
-        first.levelled(FEATURE_LEVEL).expect("written");
+        first.levelled(HIGHEST_LEVEL).expect("written");
         assert_eq!(format(&disk), "format=2", "earlier ones refuse it");
         drop(first);
         let mut again = open(&disk, None, 2).expect("its own build");
         again.levelled(UNNOTED_LEVEL).expect("it only rises");
-        assert_eq!(again.identity().level, FEATURE_LEVEL);
-        again.levelled(FEATURE_LEVEL + 1).expect("written");
+        assert_eq!(again.identity().level, HIGHEST_LEVEL);
+        again.levelled(HIGHEST_LEVEL + 1).expect("written");
         drop(again);
         let text = open(&disk, None, 3).err().expect("refused").to_string();
-        let said = format!("feature level {}, this build knows up to {FEATURE_LEVEL}", FEATURE_LEVEL + 1);
+        let said = format!("feature level {}, this build knows up to {HIGHEST_LEVEL}", HIGHEST_LEVEL + 1);
         assert!(text.contains("/data") && text.contains(&said), "{text}");
     }
 

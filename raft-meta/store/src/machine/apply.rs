@@ -11,7 +11,7 @@ use millet_core::{
 
 use super::{
     Command, Init, LeaseKey, Machine, Open, Opened, Owned, Reply, State, Tick, TickAnswer, Ticked,
-    Transition, TypeEntry, levels::FEATURE_LEVEL, recent::Recent, shard,
+    Transition, TypeEntry, levels::HIGHEST_LEVEL, recent::Recent, shard,
 };
 
 /// The effects of one entry, other than changes to rows.
@@ -111,8 +111,8 @@ impl Machine {
     /// Why this build may not apply a command that others may: then the member must stop (R24).
     pub fn cannot_apply(&self, command: &Command) -> Option<String> {
         match command {
-            Command::FeatureLevel(level) if *level > FEATURE_LEVEL => Some(format!(
-                "feature level {level} is in force, this build knows up to {FEATURE_LEVEL}; upgrade this member"
+            Command::FeatureLevel(level) if *level > HIGHEST_LEVEL => Some(format!(
+                "feature level {level} is in force, this build knows up to {HIGHEST_LEVEL}; upgrade this member"
             )),
             Command::FeatureLevel(_)
             | Command::Init(_)

@@ -31,5 +31,12 @@ pub const CHECKPOINT_LEVEL: u32 = 10;
 /// From this feature level on, the log of the `state` group may hold patches of large states.
 pub const PATCH_LEVEL: u32 = 10;
 
-/// The highest feature level this build can apply. A member that meets a higher one stops (R24).
+/// From this feature level on, the `state` group may have indexes (G16). A cluster moves to it with its first index, so
+/// that one without indexes can still be rolled back.
+pub const INDEX_LEVEL: u32 = 11;
+
+/// The feature level that a cluster of this build reaches by itself.
 pub const FEATURE_LEVEL: u32 = CHECKPOINT_LEVEL;
+
+/// The highest feature level this build can apply. A member that meets a higher one stops (R24).
+pub const HIGHEST_LEVEL: u32 = INDEX_LEVEL;

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{
     CodecError, FORMAT, Head, LeaseKey, Machine, More, State,
     lease::{LeaseRow, LeaseTable},
-    levels::FEATURE_LEVEL,
+    levels::HIGHEST_LEVEL,
     members::{Outcomes, Pending},
     pins::Pins,
     reshard::ShardCounts,
@@ -182,9 +182,9 @@ impl State {
             return Err(damaged(format!("{} bytes behind its head", left.len())));
         }
         // A build that cannot apply every command would diverge from the other members (R24).
-        if head.feature > FEATURE_LEVEL {
+        if head.feature > HIGHEST_LEVEL {
             let why = format!(
-                "it has feature level {}, this build knows up to {FEATURE_LEVEL}; upgrade this member",
+                "it has feature level {}, this build knows up to {HIGHEST_LEVEL}; upgrade this member",
                 head.feature
             );
             return Err(damaged(why));

@@ -14,7 +14,7 @@ use millet_proto::state::{Done, Op};
 
 use super::{
     command::StateResult,
-    draft::Draft,
+    draft::{Before, Draft},
     packed::Value,
     rows::{self, Head, Ledger},
     terms::{Fault, RowSource, Terms},
@@ -53,7 +53,7 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
         }
     }
 
-    fn check_unsealed(&self) -> Result<(), Fault> {
+    pub fn check_unsealed(&self) -> Result<(), Fault> {
         self.moved_to()?.map_or(Ok(()), |target| Err(StoreError::Moved(target).into()))
     }
 
@@ -185,7 +185,7 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
         };
         if self.unless_moved(is_new)? {
             let mut draft = Draft::new(self, self.ledger()?, terms);
-            draft.write(write, (key, head), value, &[])?;
+            draft.write(write, Before { key, head, indexes: self.indexes(&write.grain.ty)? }, value, &[])?;
             let changes = draft.finish()?;
             self.accept(changes);
             self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;
@@ -200,7 +200,9 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
             check_slot(part.write().slot)?;
             let (key, head) = self.admitted_head(part.write())?;
             stored.push((head.version, head.writer));
-            changed.extend((*part.change() != Change::Check).then_some((key, head)));
+            if *part.change() != Change::Check {
+                changed.push(Before { key, head, indexes: self.indexes(&part.write().grain.ty)? });
+            }
         }
         if self.unless_moved(commit.is_new(&stored))? {
             let mut draft = Draft::new(self, self.ledger()?, terms);
@@ -214,7 +216,7 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
         Ok(())
     }
 
-    fn accept(&mut self, (changes, ledger): (Vec<Put>, Option<Ledger>)) {
+    pub fn accept(&mut self, (changes, ledger): (Vec<Put>, Option<Ledger>)) {
         self.changes.extend(changes);
         if let Some(ledger) = ledger {
             self.set_ledger(ledger);

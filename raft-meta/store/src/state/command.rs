@@ -46,9 +46,17 @@ pub enum StateCommand {
         /// Leaves a store as it is if it has a value or a message.
         only_if_empty: bool,
     },
+    /// Changes an index. Needs feature level 11.
+    Index {
+        /// As [`encode_request`](super::indexes::encode_request) writes it.
+        request: Bytes,
+        /// As in `Packed`.
+        quota_bytes: u64,
+    },
 }
 
 /// The answer to a command: one result per operation, none to `OldestLiving`. To `Seal`: `Moved` if the store is sealed.
+/// To `Index`: one result if the answer is yes or an error, and none if it is no.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StateReply(pub Vec<StateResult>);
 
@@ -87,6 +95,9 @@ impl StateCommand {
             }
             Self::Seal { target, only_if_empty } => {
                 CommandForm::Seal { target: target.clone(), only_if_empty: *only_if_empty }
+            }
+            Self::Index { request, quota_bytes } => {
+                CommandForm::Index { request: Blob(request.clone()), quota_bytes: *quota_bytes }
             }
         };
         encode(&form)
@@ -130,6 +141,7 @@ impl StateCommand {
                 Self::Packed { ops: ops.collect::<Result<_, _>>()?, quota_bytes, timed_limit }
             }
             CommandForm::Seal { target, only_if_empty } => Self::Seal { target, only_if_empty },
+            CommandForm::Index { request, quota_bytes } => Self::Index { request: request.0, quota_bytes },
             CommandForm::OldestLiving(session) => Self::OldestLiving(session),
         })
     }
@@ -182,6 +194,7 @@ enum CommandForm<'a> {
     Seal { target: String, only_if_empty: bool },
     Budgeted { ops: Vec<(OpForm<'a>, Cow<'a, [bool]>)>, quota_bytes: u64, timed_limit: u64 },
     Patched { ops: Vec<PatchedForm<'a>>, quota_bytes: u64, timed_limit: Option<u64> },
+    Index { request: Blob, quota_bytes: u64 },
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,12 +1,16 @@
 //! Works out what a write or commit changes in the engine, and whether there is room for it. `apply` has checked its
 //! tokens and versions. Nothing is changed here, so a refusal leaves no trace (G8).
 
-use std::{collections::BTreeMap, io, slice};
+use std::{borrow::Cow, collections::BTreeMap, io, rc::Rc, slice};
 
 use bytes::Bytes;
 use millet_core::{
     GrainId, limits,
-    store::{Budget, Commit, MessageId, Outgoing, RowChange, StoreError, TableHeader, Token, Write},
+    store::{
+        Budget, Commit, MessageId, Outgoing, RowChange, StoreError, TableHeader, Token, Write,
+        index::{IndexId, Phase, Registration},
+        listing::{self, OWNED},
+    },
 };
 
 use super::{
@@ -28,6 +32,15 @@ pub(super) fn tolerance_bytes(stored_bytes: u64) -> u64 {
 /// Whether the quota has caused this error.
 pub fn is_over_quota(error: &StoreError) -> bool {
     matches!(error, StoreError::OverQuota(_))
+}
+
+/// What the store has of a state that is about to change.
+pub(super) struct Before {
+    /// Of its head.
+    pub key: Bytes,
+    pub head: Head,
+    /// Those of its type.
+    pub indexes: Rc<[Registration]>,
 }
 
 /// The changes of one operation.
@@ -87,8 +100,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds a commit. `heads` has the key and stored head of each part that changes its state.
-    pub fn commit(&mut self, commit: &Commit, heads: Vec<(Bytes, Head)>) -> Result<(), Fault> {
+    /// Adds a commit. `heads` has one item for each part that changes its state.
+    pub fn commit(&mut self, commit: &Commit, heads: Vec<Before>) -> Result<(), Fault> {
         self.ledger.get_or_insert_default();
         for (to, budget) in commit.growing_budgets() {
             self.check_room(to, budget)?;
@@ -106,15 +119,18 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Adds the change of one state, whose stored head is `old`.
+    /// Adds the change of one state.
     pub fn write(
         &mut self,
         write: Write<'_>,
-        (head_key, old): (Bytes, Head),
+        Before { key: head_key, head: old, indexes }: Before,
         value: Option<&Bytes>,
         table: &[RowChange],
     ) -> io::Result<()> {
         let value = value.map(|bytes| self.next_value(bytes));
+        if !indexes.is_empty() {
+            self.follow_indexes(write, &indexes, value.as_ref(), table)?;
+        }
         let row_count = old.row_count().saturating_add_signed(self.change_table(write, table)?);
         let extent = Extent { row_count, ..value.as_ref().map(Value::extent).unwrap_or_default() };
         let Token { epoch, session } = write.token;
@@ -138,6 +154,26 @@ impl<'a> Draft<'a> {
         self.changes.push((head_key, Some(new.encode())));
         self.changes.push((value_key, value.map(|value| value.bytes)));
         Ok(())
+    }
+
+    /// Replaces an owner's entries in an index.
+    pub fn list(&mut self, id: IndexId, owner: &[u8], new: &[u8]) -> io::Result<()> {
+        let old =
+            self.row(&keys::position_key(id, [&[OWNED], owner]))?.map(|row| row.bytes).unwrap_or_default();
+        listing::replace(owner, &old, new, |position, old, new| {
+            self.put_position(keys::position_key(id, position), old, new);
+        });
+        Ok(())
+    }
+
+    /// Sets or removes a position of an index. It is stored as a table's row is, and never compressed.
+    pub fn put_position(&mut self, key: Bytes, old: Option<&[u8]>, new: Option<&[u8]>) {
+        for (size, value) in [(&mut self.removed, old), (&mut self.added, new)] {
+            if let Some(bytes) = value.map(|value| value.len() as u32) {
+                size.add_row(&key, Extent { plain_bytes: bytes, stored_bytes: bytes, row_count: 0 });
+            }
+        }
+        self.changes.push((key, new.map(|value| keys::joined(&[0], value))));
     }
 
     /// The changes and the new ledger, unless they grow the store beyond its quota.
@@ -174,15 +210,44 @@ impl<'a> Draft<'a> {
         })
     }
 
+    /// Changes the entries of a state and of its rows. The next flags of compression are those of `table`.
+    fn follow_indexes(
+        &mut self,
+        write: Write<'_>,
+        indexes: &[Registration],
+        value: Option<&Value>,
+        table: &[RowChange],
+    ) -> io::Result<()> {
+        let mut table = Cow::from(table);
+        if self.are_compressed.as_slice().contains(&true) {
+            let values = table.to_mut().iter_mut().filter_map(|(key, value)| Some((key, value.as_mut()?)));
+            for ((key, bytes), is_compressed) in values.zip(self.are_compressed.clone().copied()) {
+                if listing::is_reserved(key) {
+                    *bytes = Value { bytes: bytes.clone(), is_compressed }.unpack()?;
+                }
+            }
+        }
+        // A header is too short to be compressed, and of other values it only matters that they exist.
+        let value = value.map(|value| if value.is_compressed { &[][..] } else { &value.bytes[..] });
+        for index in indexes.iter().filter(|index| index.slot == write.slot && index.phase != Phase::Dropping)
+        {
+            for (row, listing) in listing::changes(index.id, value, &table) {
+                self.list(index.id, &listing::owner(&write.grain.key, row), &listing)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the change in the number of rows.
     fn change_table(&mut self, write: Write<'_>, changes: &[RowChange]) -> io::Result<i64> {
-        if changes.is_empty() {
-            return Ok(0);
-        }
-        let prefix = keys::table_prefix(write.grain, write.slot);
+        let mut prefix = None;
         let put = |(key, value): &RowChange| {
             let value = value.as_ref().map(|bytes| self.next_value(bytes));
-            let key = keys::joined(&prefix, key);
+            if listing::is_reserved(key) {
+                return Ok(0);
+            }
+            let key =
+                keys::joined(prefix.get_or_insert_with(|| keys::table_prefix(write.grain, write.slot)), key);
             let change = self.count_row(&key, self.row(&key)?.as_ref(), value.as_ref());
             self.changes.push((key, value.as_ref().map(Value::encode_row)));
             Ok(change)

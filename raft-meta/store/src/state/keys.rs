@@ -1,10 +1,13 @@
-//! The engine's keys of table rows and messages, and the parsing of keys. `rows` lists all kinds of keys.
+//! The engine's keys of table rows, index entries and messages, and the parsing of keys. `rows` lists all kinds of keys.
 //! A text has its length in front here, so that no table's or inbox's prefix begins another's.
 
 use std::{io, ops::Range};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use millet_core::{GrainId, GrainType, Key, hash, store::MessageId};
+use millet_core::{
+    GrainId, GrainType, Key, hash,
+    store::{MessageId, index::IndexId},
+};
 
 use super::rows::{decode_text, slot_prefix, unreadable};
 
@@ -33,6 +36,11 @@ pub(super) fn type_prefix(kind: u8, type_id: u64) -> Bytes {
 /// What the keys of a table's rows begin with.
 pub(super) fn table_prefix(grain: &GrainId, slot: &str) -> Bytes {
     with_key(slot_prefix(b'r', &grain.ty, slot), &grain.key)
+}
+
+/// The key of a position in an index, which is given in two pieces.
+pub(super) fn position_key(id: IndexId, [head, owner]: [&[u8]; 2]) -> Bytes {
+    [b"x", &id.0.to_be_bytes()[..], head, owner].concat().into()
 }
 
 /// Inboxes lie in 256 buckets. See `due`.

@@ -22,7 +22,7 @@
 //! - A commit changes all its states, rows and inboxes, or none (G8).
 //! - The result does not depend on how a replica batches entries.
 //!
-//! The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`, and the layout in `rows` and `keys`.
+//! The rules are in `apply`, `draft`, `indexes` and `upkeep`, the reads in `query` and `due`, and the layout in `rows` and `keys`.
 //! This file drives them. It knows nothing of Raft, clocks or the network.
 
 mod apply;
@@ -31,6 +31,8 @@ mod command;
 mod copy;
 mod draft;
 mod due;
+#[doc(hidden)]
+pub mod indexes;
 mod keys;
 mod packed;
 mod patch;
@@ -49,10 +51,13 @@ use std::{
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use millet_core::{
-    GrainId, SessionId, ShardId,
+    GrainId, GrainType, SessionId, ShardId,
     control::{self, Accepted},
     limits,
-    store::{StoreError, Token, Write},
+    store::{
+        StoreError, Token, Write,
+        index::{EntryPage, EntryRange, Registration},
+    },
 };
 use millet_proto::state::{Done, Found, Op, Query};
 use parking_lot::RwLock;
@@ -68,7 +73,11 @@ pub use self::{
     recover::{StateSurvey, recover, survey},
     terms::RowSource,
 };
-use self::{copy::Copied, terms::Terms, view::Rows};
+use self::{
+    copy::Copied,
+    terms::{Fault, Terms},
+    view::Rows,
+};
 use crate::{
     engine::{Engine, successor},
     group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
@@ -184,6 +193,15 @@ impl StateGroup {
                 flush(rows)?;
                 Ok(rows.seal(target, only_if_empty)?.into_iter().map(StoreError::Moved).map(Err).collect())
             }
+            StateCommand::Index { request, quota_bytes } => {
+                flush(rows)?;
+                let request = indexes::decode_request(&request).ok_or_else(rows::unreadable)?;
+                match rows.change_index(request, quota_bytes) {
+                    Ok(is_done) => Ok(Vec::from_iter(is_done.then_some(Ok(Done::Committed)))),
+                    Err(Fault::Refused(error)) => Ok(vec![Err(error)]),
+                    Err(Fault::Disk(error)) => Err(error),
+                }
+            }
         }
     }
 }
@@ -261,6 +279,20 @@ impl StateReader {
     pub fn query(&self, queries: &[Query]) -> io::Result<Vec<Found>> {
         let _whole = self.rows.whole()?;
         query::answer(&*self.rows.engine, &self.changing, queries)
+    }
+
+    /// The registrations of a type's indexes.
+    #[doc(hidden)]
+    pub fn indexes(&self, ty: &GrainType) -> io::Result<Vec<Registration>> {
+        let _whole = self.rows.whole()?;
+        Ok(Rows::new(&*self.rows.engine).indexes(ty)?.to_vec())
+    }
+
+    /// A page of an index.
+    #[doc(hidden)]
+    pub fn entries(&self, range: &EntryRange) -> io::Result<EntryPage> {
+        let _whole = self.rows.whole()?;
+        query::entries(&*self.rows.engine, &self.changing, range)
     }
 
     /// The patches of each operation against the values that are applied here. Those may be outdated.

@@ -6,7 +6,11 @@ use bytes::Bytes;
 use millet_core::{
     GrainId, GrainType, Key, ShardId,
     limits::{PAGE_BYTES, PAGE_ITEMS, SLOT_BYTES},
-    store::{Floors, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, Stored},
+    store::{
+        Floors, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, Stored,
+        index::{EntryPage, EntryRange, MARKS},
+        listing::{MARK, OWNED},
+    },
 };
 use millet_proto::state::{Found, Query};
 use parking_lot::RwLock;
@@ -36,6 +40,34 @@ pub(super) fn answer(
         .take_while(|_| reads.scanner.spent_bytes() < BATCH_BYTES)
         .map(|query| reads.answer(query))
         .collect()
+}
+
+/// A page of an index, at one instant.
+pub(super) fn entries(
+    engine: &dyn Engine,
+    changing: &RwLock<()>,
+    range: &EntryRange,
+) -> io::Result<EntryPage> {
+    let reads = Reads { rows: Rows::new(engine), scanner: Scanner::new(engine), changing };
+    let _one_instant = changing.read();
+    let key = |position: &[u8]| keys::position_key(range.id, [position, &[]]);
+    let skipped = key(&[]).len();
+    let marks = reads.scanner.walk(key(&[MARK])..key(&[OWNED])).take(MARKS);
+    let keys = key(&range.start)..key(&range.end);
+    let walk = if range.is_reverse { reads.scanner.walk_back(keys) } else { reads.scanner.walk(keys) };
+    Ok(EntryPage {
+        phase: reads
+            .rows
+            .indexes(&range.ty)?
+            .iter()
+            .find(|index| index.id == range.id)
+            .map(|index| index.phase),
+        marks: marks.map(|row| row.map(|(key, _)| key.slice(skipped..))).collect::<io::Result<_>>()?,
+        entries: reads.page(walk, range.limit, |(key, row)| {
+            let (position, value) = (key.slice(skipped..), Value::decode_row(&row)?.bytes);
+            Ok((position.len() + value.len(), (position, value)))
+        })?,
+    })
 }
 
 struct Reads<'a> {

@@ -6,17 +6,22 @@
 //! | `d` bucket, time, grain | the number of an inbox's messages that have this time |
 //! | `g` type | the type's generation floor |
 //! | `h` type, slot, key | a row's head: floor, session, version, writer, extent |
+//! | `i` type | the registrations of the type's indexes |
 //! | `m` name | the machine's own: oldest session, sweep position, the generation floor of all types, ledger, seal |
 //! | `n` bucket, grain | the number of messages in an inbox that has any |
 //! | `q` bucket, grain, time, number | a message |
 //! | `r` type, slot, key, row key | a row of a table |
 //! | `s` type, shard | a shard's floor |
 //! | `v` type, slot, key | a row's value, apart, so that raising a floor does not rewrite it |
+//! | `x` index, position | an entry or a mark of an index, or the listing of one owner |
 
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use millet_core::{Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId, store::Version};
+use millet_core::{
+    Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId,
+    store::{Version, index::Registration},
+};
 
 /// Version of every value's form.
 const VERSION: u8 = 1;
@@ -124,6 +129,18 @@ pub(super) fn value_key(head: &[u8]) -> Bytes {
 
 pub(super) fn generation_key(ty: &GrainType) -> [u8; 9] {
     typed(b'g', ty, &[])
+}
+
+pub(super) fn indexes_key(ty: &GrainType) -> [u8; 9] {
+    typed(b'i', ty, &[])
+}
+
+pub(super) fn encode_indexes(all: &[Registration]) -> Bytes {
+    postcard::to_extend(all, vec![VERSION]).expect("postcard encodes registrations").into()
+}
+
+pub(super) fn decode_indexes(bytes: &[u8]) -> io::Result<Vec<Registration>> {
+    bytes.strip_prefix(&[VERSION]).and_then(|rest| postcard::from_bytes(rest).ok()).ok_or_else(unreadable)
 }
 
 pub(super) fn shard_key(ty: &GrainType, shard: ShardId) -> [u8; 13] {

@@ -5,10 +5,11 @@
 use std::{
     cell::{OnceCell, RefCell},
     io,
+    rc::Rc,
 };
 
 use bytes::Bytes;
-use millet_core::{GrainType, Grant, SessionId, map::HashMap};
+use millet_core::{GrainType, Grant, SessionId, map::HashMap, store::index::Registration};
 
 use super::{
     rows::{self, GENERATION, Head, LEDGER, Ledger, OLDEST, SEALED},
@@ -30,6 +31,8 @@ pub(super) struct Rows<'a, S: ?Sized = dyn Engine> {
     moved_to: OnceCell<Option<String>>,
     /// By the type's id.
     generations: RefCell<Vec<(u64, u32)>>,
+    /// The same.
+    indexes: RefCell<Vec<(u64, Rc<[Registration]>)>>,
     /// If it has changed. It is not among `changes`.
     ledger: Option<Ledger>,
 }
@@ -42,8 +45,8 @@ impl<S: RowSource + ?Sized> RowSource for Rows<'_, S> {
 
 impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     pub fn new(engine: &'a S) -> Self {
-        let (changes, oldest, moved_to, generations) = Default::default();
-        Self { engine, changes, oldest, moved_to, generations, ledger: None }
+        let (changes, oldest, moved_to, generations, indexes) = Default::default();
+        Self { engine, changes, oldest, moved_to, generations, indexes, ledger: None }
     }
 
     /// The changes, in the order of their keys.
@@ -113,6 +116,24 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     pub fn set_generation(&mut self, ty: &GrainType, generation: u32) {
         self.set_floor(&rows::generation_key(ty), Grant { generation, index: 0 });
         self.generations.get_mut().clear();
+    }
+
+    /// The registrations of a type's indexes.
+    pub fn indexes(&self, ty: &GrainType) -> io::Result<Rc<[Registration]>> {
+        let mut known = self.indexes.borrow_mut();
+        if let Some((_, all)) = known.iter().find(|(id, _)| *id == ty.id()) {
+            return Ok(all.clone());
+        }
+        let stored = self.get(&rows::indexes_key(ty))?.as_deref().map(rows::decode_indexes).transpose()?;
+        let all = Rc::<[_]>::from(stored.unwrap_or_default());
+        known.push((ty.id(), all.clone()));
+        Ok(all)
+    }
+
+    pub fn set_indexes(&mut self, ty: &GrainType, all: &[Registration]) {
+        let value = (!all.is_empty()).then(|| rows::encode_indexes(all));
+        self.changes.insert(Bytes::copy_from_slice(&rows::indexes_key(ty)), value);
+        self.indexes.get_mut().clear();
     }
 
     pub fn floor(&self, key: &[u8]) -> io::Result<Grant> {

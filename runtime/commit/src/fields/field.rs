@@ -1,6 +1,6 @@
 //! A stored field of a grain, state or table, without its type.
 
-use std::{num::NonZeroU16, sync::Arc};
+use std::{any::Any, num::NonZeroU16, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::store::Version;
@@ -8,7 +8,7 @@ use millet_core::store::Version;
 use crate::fields::{rows::Rows, slots::Slot, stored::panic_as_error};
 
 /// A state or a table.
-pub trait Field {
+pub trait Field: Any {
     /// Its name and store.
     fn slot(&self) -> &Arc<Slot>;
     /// When it is saved.

@@ -107,14 +107,15 @@ impl RowKey for String {
     }
 }
 
-pub(crate) fn encode<K: RowKey + ?Sized>(key: &K) -> Bytes {
+/// The stored form of a key.
+pub fn encode<K: RowKey + ?Sized>(key: &K) -> Bytes {
     let mut parts = Vec::new();
     key.write(&mut parts);
     KeyPart::encode(&parts)
 }
 
 /// A key as a JSON list.
-pub(crate) fn show(key: &[u8]) -> String {
+pub fn show(key: &[u8]) -> String {
     let parts = KeyPart::decode(key).into_iter().flatten().map(|part| match part {
         KeyPart::Negative(number) => number.to_string(),
         KeyPart::Unsigned(number) => number.to_string(),

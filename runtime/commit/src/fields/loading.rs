@@ -38,13 +38,14 @@ pub async fn load(
         [slot] => vec![load_one(owner, &grain, slot, reopen, until).await?],
         _ => load_all(owner, &grain, slots, reopen, until).await?,
     };
-    let (mut stored, mut error, mut has_tables) = (stored.into_iter(), None, false);
+    let (mut stored, mut error, mut has_tables) = (stored.into_iter().zip(slots), None, false);
     fields(&mut |field| {
         has_tables |= field.table().is_some();
-        if let Some(stored) = stored.next()
-            && let Err(why) = load_into(field, stored.version, stored.value.as_deref())
-        {
+        let Some((stored, slot)) = stored.next() else { return };
+        if let Err(why) = load_into(field, stored.version, stored.value.as_deref()) {
             error.get_or_insert(why);
+        } else if let Some(indexes) = slot.indexes.get() {
+            indexes.note_loaded(field, stored.value.is_some());
         }
     });
     error.map_or(Ok(has_tables), |why| Err(ErrorKind::ActivateFailed { why }))

@@ -28,6 +28,7 @@
 //! | `field`, `slots`, `stored`, `versions` | a type-erased field; its name and store; its JSON; upgrades |
 //! | `whole`, `paged`, `paging`, `key` | the two public tables; a paged table's read state; order-preserving keys |
 //! | `owner`, `loading`, `retry` | the activation's lease; the load at its start; the retry loop of requests to a store |
+//! | `indexed` | the index entries that a change brings along |
 //! | `rehearsal` | what a save would lose, for a dry run |
 //! | `moves`, `departures`, `moved_rows`, `pairing`, `drops` | unknown JSON fields of rows that move |
 //!
@@ -38,6 +39,7 @@ mod departures;
 pub mod drops;
 pub mod field;
 mod filter;
+pub mod indexed;
 mod key;
 pub mod loading;
 pub(crate) mod moved_rows;
@@ -60,7 +62,8 @@ mod versions;
 mod whole;
 
 pub use key::RowKey;
-pub(crate) use key::show as show_key;
+#[doc(hidden)]
+pub use key::{encode as encode_key, show as show_key};
 pub use millet_core::store::KeyPart;
 pub use owner::Owner;
 pub use paged::PagedTable;

@@ -473,7 +473,7 @@ impl Rows {
     }
 }
 
-fn read_key<K: RowKey>(slot: &Slot, key: &[u8]) -> Result<K, String> {
+pub(crate) fn read_key<K: RowKey>(slot: &Slot, key: &[u8]) -> Result<K, String> {
     let other =
         || format!("the key in table {:?} cannot be read as {}", slot.name, std::any::type_name::<K>());
     K::from_stored(key).ok_or_else(other)

@@ -16,7 +16,7 @@ use millet_codec::json::{
 use millet_core::store::StateStore;
 use parking_lot::{Mutex, RwLock};
 
-use super::{drops::Drops, versions::Versions};
+use super::{drops::Drops, indexed::Indexes, versions::Versions};
 
 /// The limit on field names that a slot remembers having logged.
 const LOGGED_NAMES: usize = 64;
@@ -33,6 +33,8 @@ pub struct Slot {
     /// Unknown stored fields that were logged already: millions of grains have the same ones.
     logged: Mutex<BTreeSet<String>>,
     pub(crate) builds: Builds,
+    /// Set by the first grain that is created.
+    pub(crate) indexes: OnceLock<Indexes>,
 }
 
 /// What a slot needs for the values of other builds.
@@ -69,6 +71,7 @@ impl Slot {
             is_unchecked,
             logged,
             builds: Builds::default(),
+            indexes: OnceLock::new(),
         })
     }
 

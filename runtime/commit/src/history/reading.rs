@@ -100,7 +100,7 @@ impl Source<'_> {
         part: &Part,
         known: Option<&RowValues>,
     ) -> Result<Option<Vec<Changed>>, StoreError> {
-        let (row, named) = (|key, old, new| Changed { state, row: Some(key), old, new }, part.rows());
+        let (row, named) = (|key, old, new| Changed { state, row: Some(key), old, new }, part.table_rows());
         Ok(match counts {
             (0, 0) => Some(Vec::new()),
             // A large table is emptied by its header, and so is one that an import begins to fill.

@@ -40,6 +40,8 @@ pub struct Node {
     pub(crate) owners: Arc<dyn Owners>,
     store: Option<Arc<dyn StateStore>>,
     wakes: Wakes,
+    /// A query has found an index that needs work.
+    pub(crate) index_wakeup: Arc<tokio::sync::Notify>,
     full: Mutex<BTreeSet<(GrainId, Budget)>>,
     /// Until this [`BootTime`](millet_core::BootTime), the store counts as full.
     store_full_until: AtomicU64,
@@ -77,6 +79,7 @@ impl Node {
             owners,
             store,
             wakes,
+            index_wakeup: Arc::default(),
             full,
             store_full_until: AtomicU64::new(0),
             failures,

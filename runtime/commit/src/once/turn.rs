@@ -337,7 +337,7 @@ impl BorrowedGrain<'_> {
     }
 
     fn has_changed(&mut self, undo: &Undo) -> bool {
-        let staged = save::encode::encode(&mut self.fields(), Due::Since(undo), None);
+        let staged = save::encode::encode(&mut self.fields(), Due::Since(undo), None, &[]);
         !self.active.state().sent.0.is_empty()
             || staged.map_or(true, |staged| staged.iter().any(Encoded::is_change))
     }

@@ -1,4 +1,5 @@
-//! The default store as an operator's command writes to it: each write to the grain gets its entry (H1).
+//! The default store as an operator's command writes to it: each write to the grain gets its entry in the history (H1),
+//! and brings its index entries (K3).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,12 +9,14 @@ use millet_core::{
     store::{
         Change, Commit, Page, Part, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored, Token,
         Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
 };
 
 use crate::{
     Active,
     history::{Cause, Entry, entry::OTHERS, journal::next_versions, recorder::Recorder},
+    indexes,
 };
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
@@ -39,7 +42,7 @@ struct Recording {
 }
 
 impl Active {
-    /// The default store for one command, before the grain loads its states. `None` for a type without history.
+    /// The default store for one command, before the grain loads its states. `None` for a type without history or indexes.
     pub fn recording(&self, command: OperatorWrite) -> Option<Arc<dyn StateStore>> {
         self.recording_except(command, &[])
     }
@@ -63,7 +66,11 @@ impl Active {
     ) -> Option<Arc<dyn StateStore>> {
         let own = self.owner().grain().to_string();
         let partners = others.iter().filter(|other| **other != own && !other.starts_with("millet."));
-        let (topic, store) = (self.resident.history()?.topic, self.node().store().ok()?.clone());
+        let history = self.resident.history();
+        if history.is_none() && self.resident.slots().iter().all(|slot| slot.indexes.get().is_none()) {
+            return None;
+        }
+        let (topic, store) = (history.and_then(|terms| terms.topic), self.node().store().ok()?.clone());
         let publishes = topic.is_some_and(|own| topics.iter().all(|name| name != own.topic_name()));
         Some(Arc::new(Recording {
             active: self.clone(),
@@ -77,7 +84,11 @@ impl Active {
 }
 
 impl Recording {
-    async fn record(&self, mut parts: Vec<Part>) -> Result<(), StoreError> {
+    async fn record(&self, parts: Vec<Part>) -> Result<(), StoreError> {
+        let mut parts = indexes::with_entries(parts, &self.active.resident.slots()).await?;
+        let Some(mut terms) = self.active.resident.history() else {
+            return self.store.commit(Commit::new(parts)?).await;
+        };
         let (resident, source, mut held) =
             (&self.active.resident, self.active.source()?, self.recorder.lock().await);
         let recorder = match &mut *held {
@@ -89,10 +100,7 @@ impl Recording {
             OperatorWrite::Import => "(import)",
             OperatorWrite::Restore => "(restore)",
         });
-        let (mut terms, entry) = (
-            resident.history().expect("checked before"),
-            Entry { causes: vec![cause], partners: self.partners.clone(), ..Entry::default() },
-        );
+        let entry = Entry { causes: vec![cause], partners: self.partners.clone(), ..Entry::default() };
         terms.topic = terms.topic.filter(|_| self.publishes);
         let mut draft = recorder.draft(&source, terms, (&parts, &BTreeMap::new()), entry).await?;
         if self.command == OperatorWrite::Restore && draft.as_ref().is_some_and(|draft| draft.is_gap) {
@@ -165,5 +173,8 @@ impl StateStore for Recording {
     }
     fn scan(&self, scan: Scan) -> Answer<'_, Page<Scanned>> {
         self.store.scan(scan)
+    }
+    fn index(&self, request: IndexRequest) -> Answer<'_, IndexAnswer> {
+        self.store.index(request)
     }
 }

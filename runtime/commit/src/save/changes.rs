@@ -66,7 +66,8 @@ impl Active {
     ) -> Result<Changes, ErrorKind> {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
         let (store, grain) = (self.node().store().map_err(unfit)?, owner.grain());
-        let mut encoded = encode::encode(fields, due, Some(store)).map_err(unfit)?;
+        let claims = transaction.map(|_| self.state().claims.clone()).unwrap_or_default();
+        let mut encoded = encode::encode(fields, due, Some(store), &claims).map_err(unfit)?;
         encoded.retain(|one| one.is_change() || Arc::ptr_eq(&one.slot.store, store));
         for one in &mut encoded {
             check_store(&one.slot, store).map_err(unfit)?;
@@ -161,10 +162,14 @@ impl Active {
                 if field.slot().name == name && Arc::ptr_eq(&field.slot().store, store) {
                     let table = field.table().filter(|_| self.commits.is_ahead());
                     sabotage!(Q11, let table = None);
-                    if let Some(layer) = table.and_then(|table| table.mark_staged(version, part.rows())) {
+                    if let Some(layer) = table.and_then(|table| table.mark_staged(version, part.table_rows()))
+                    {
                         self.commits.when_stored(Box::new(move |_| drop(layer)));
                     }
                     field.saved(version, part.value().map(|json| Digest::of(json)));
+                    if field.slot().indexes.get().is_some() {
+                        field.slot().clone().indexes.get().inspect(|indexes| indexes.note_saved(field));
+                    }
                     if let Some(noted) = self.state().noted_value(name) {
                         *noted = (version, part.value().map_or(0, |json| xxh3_128(json)));
                     }

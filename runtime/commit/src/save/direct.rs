@@ -1,6 +1,6 @@
 //! The direct save: writes a turn's changes while the turn waits (G8). It needs no queue, so an idle grain has none.
 //!
-//! One state is a single `save`. Several states, or a table, are one commit. A failed save ends the activation, because
+//! One state is a single `save`. Several states, a table, or a state with an index are one commit. A failed save ends the activation, because
 //! memory and store then differ.
 
 use std::sync::Arc;
@@ -36,19 +36,23 @@ pub async fn save(
     until: BootTime,
 ) -> Result<bool, ErrorKind> {
     let unfit = |why| ErrorKind::Unknown { why: format!("{TURN} was not saved: {why}") };
-    let mut encoded = encode::encode(fields, due, None).map_err(|why| fail_activation(owner, unfit(why)))?;
+    let mut encoded =
+        encode::encode(fields, due, None, &[]).map_err(|why| fail_activation(owner, unfit(why)))?;
     encoded.iter().try_for_each(check_size).map_err(|kind| fail_activation(owner, kind))?;
     if let Some(prepared) = encode::prepare(owner, fields, &mut encoded) {
         prepared.await?;
     }
     let saved = match &mut encoded[..] {
         [] => Ok(()),
-        [one] if one.is_change() && !one.is_table => save_alone(owner, one, until).await,
+        [one] if one.is_change() && !one.needs_commit() => save_alone(owner, one, until).await,
         _ => save_several(owner, &mut encoded, until).await,
     };
     saved.map_err(|kind| fail_activation(owner, kind))?;
     for one in encoded.iter().filter(|one| one.is_change()) {
-        with_field(fields, &one.slot, |field| field.saved(one.version, one.digest));
+        with_field(fields, &one.slot, |field| {
+            field.saved(one.version, one.digest);
+            one.slot.indexes.get().inspect(|indexes| indexes.note_saved(field));
+        });
     }
     Ok(encoded.iter().any(|one| one.is_table))
 }
@@ -94,7 +98,7 @@ fn save_several<'a>(
         sabotage!(G8, let together = 1);
         for group in encoded.chunks_mut(together) {
             match group {
-                [one] if !one.is_table => save_alone(owner, one, until).await?,
+                [one] if !one.needs_commit() => save_alone(owner, one, until).await?,
                 several => save_together(owner, several, until).await?,
             }
         }
@@ -103,9 +107,9 @@ fn save_several<'a>(
 }
 
 /// Saves in one commit. Where that cannot be, plain states are saved one by one, which is logged once. That serves stores
-/// and members that have only `save`. Tables never are.
+/// and members that have only `save`. Tables and indexed states never are.
 async fn save_together(owner: &dyn Owner, encoded: &mut [Encoded], until: BootTime) -> Result<(), ErrorKind> {
-    let (can_split, in_doubt) = (!encoded.iter().any(|one| one.is_table), InDoubt::new(owner));
+    let (can_split, in_doubt) = (!encoded.iter().any(Encoded::needs_commit), InDoubt::new(owner));
     let stored = match assemble(owner, encoded) {
         Ok(commit) => {
             let request =

@@ -14,6 +14,7 @@ use super::{purge::purge_all, store::fail_activation, undo::Undo};
 use crate::fields::{
     Owner,
     field::{Digest, Field, Fields, Mode, try_each, with_field},
+    indexed::Claim,
     loading, moves,
     retry::catch_store_panic,
     slots::Slot,
@@ -38,6 +39,7 @@ pub(crate) struct Encoded {
     /// The stored version that the change builds on.
     pub(crate) version: Version,
     pub(crate) change: Change,
+    /// Those of a table, and then those that bring index entries.
     pub(crate) rows: Vec<RowChange>,
     pub(crate) digest: Option<Digest>,
     pub(crate) is_table: bool,
@@ -51,17 +53,23 @@ pub(crate) struct Encoded {
 /// Encodes the fields that are due. Every other field of the store `checked` gets a check, unless its slot is unchecked.
 ///
 /// # Errors
-/// Names the field that cannot be encoded.
+/// Names the field that cannot be encoded, or has a new unique key that is not among the `claims`.
 pub(crate) fn encode(
     fields: Fields<'_>,
     due: Due<'_>,
     checked: Option<&Arc<dyn StateStore>>,
+    claims: &[Claim],
 ) -> Result<Vec<Encoded>, String> {
     moves::follow(fields)?;
     let mut encoded = Vec::with_capacity(4);
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {
-            encoded.push(Encoded::change_of(field, due)?);
+            let mut one = Encoded::change_of(field, due)?;
+            if let Some(indexes) = one.slot.indexes.get().filter(|_| one.is_change()) {
+                let entries = indexes.rows(field, (&one.change, &one.rows), claims)?;
+                if one.rows.is_empty() { one.rows = entries } else { one.rows.extend(entries) }
+            }
+            encoded.push(one);
         } else if checked.is_some_and(|store| field.slot().is_checked_in(store)) {
             encoded.push(Encoded::check_of(field));
         }
@@ -105,6 +113,11 @@ impl Encoded {
         self.change != Change::Check
     }
 
+    /// Whether a store's `save` cannot take it.
+    pub(crate) fn needs_commit(&self) -> bool {
+        self.is_table || !self.rows.is_empty()
+    }
+
     /// Its part of a commit, which takes the rows along.
     pub(crate) fn take_part(&mut self, owner: &dyn Owner, grain: &GrainId) -> Part {
         let part = Part::new(owner.write(grain, self.slot.name, self.version), self.change.clone());
@@ -118,7 +131,7 @@ impl Encoded {
 
     /// The value is the one that the state has at its version.
     pub(crate) fn take_as_unchanged(&mut self, fields: Fields<'_>) {
-        self.change = Change::Check;
+        (self.change, self.rows) = (Change::Check, Vec::new());
         with_field(fields, &self.slot, |field| field.saved(self.version, self.digest));
     }
 

@@ -343,7 +343,7 @@ impl Hold {
             active.mark_saved(&mut borrowed.fields(), part, version);
         }
         let mut state = active.state();
-        state.sent = Default::default();
+        (state.sent, state.claims) = Default::default();
         let on_commit = std::mem::take(&mut state.on_commit);
         drop(state);
         on_commit.into_iter().for_each(|effect| effect());

@@ -17,7 +17,7 @@ use super::joining::{Answered, record_answer};
 use crate::{
     Active, Commits, Try,
     errors::{fail, unanswered},
-    fields::moved_rows::MovedRows,
+    fields::{indexed::Claim, moved_rows::MovedRows},
     rules::{
         Attempt,
         fault::{AbortReason, Fault},
@@ -135,6 +135,24 @@ impl Scope {
     /// Leaves a change of the grain's memory to the commit, because an abort could not roll it back.
     pub fn on_commit(&self, effect: Box<dyn FnOnce() + Send>) {
         self.active.state().on_commit.push(effect);
+    }
+
+    /// Its attempt.
+    pub fn attempt(&self) -> Attempt {
+        self.attempt
+    }
+
+    /// Lets the grain store this unique key in this attempt (K4).
+    pub fn note_claim(&self, claim: Claim) {
+        let claims = &mut self.active.state().claims;
+        if !claims.contains(&claim) {
+            claims.push(claim);
+        }
+    }
+
+    /// Waits for the transactions that have released the grain before their commits were stored.
+    pub fn earlier_commits(&self) -> BoxFuture<'static, Result<(), ErrorKind>> {
+        self.active.commits.stored()
     }
 
     /// Aborts the transaction, because a call of this turn could not be made.

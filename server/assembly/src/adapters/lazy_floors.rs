@@ -10,6 +10,7 @@ use millet_core::{
     store::{
         Commit, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored,
         Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
     wait::Backoff,
 };

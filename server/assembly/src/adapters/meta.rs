@@ -11,6 +11,7 @@ use millet_core::{
     store::{
         Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
 };
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
@@ -210,6 +211,10 @@ impl StateStore for ClusterStore {
 
     fn scan(&self, scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
         Box::pin(async move { self.0.state()?.scan(scan).await })
+    }
+
+    fn index(&self, request: IndexRequest) -> BoxFuture<'_, Result<IndexAnswer, StoreError>> {
+        Box::pin(async move { self.0.state()?.index(request).await })
     }
 }
 

@@ -10,6 +10,7 @@ use millet_core::{
     store::{
         Commit, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored,
         Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
 };
 
@@ -29,6 +30,7 @@ macro_rules! forward_reads {
         forward_reads!($field.parked<'a>(after: Option<&'a GrainId>, limit: usize) -> Page<GrainId>);
         forward_reads!($field.slots<'a>(ty: &'a GrainType) -> Vec<String>);
         forward_reads!($field.scan<'a>(scan: Scan) -> Page<Scanned>);
+        forward_reads!($field.index<'a>(request: IndexRequest) -> IndexAnswer);
     };
     ($field:ident.$method:ident<$a:lifetime>($($name:ident: $ty:ty),*) -> $answer:ty) => {
         fn $method<$a>(&$a self, $($name: $ty),*) -> BoxFuture<$a, Result<$answer, StoreError>> {

@@ -102,7 +102,7 @@ impl Parts {
         #[cfg(feature = "cluster")]
         let builder =
             if builder.types().is_empty() { builder } else { millet_system_grains::jobs::install(builder) };
-        let (builder, named) = NamedStores::wrap(builder, stores)?;
+        let (builder, named) = NamedStores::wrap(millet_system_grains::indexes::install(builder), stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
         let sweeps = (!types.is_empty()).then(millet_runtime::commit::sweeps::declaration);

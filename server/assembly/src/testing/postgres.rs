@@ -11,6 +11,7 @@ use millet_core::{
     store::{
         Change, Commit, Incoming, MessageId, Page, Part, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
     world::Spawner,
 };
@@ -214,5 +215,9 @@ impl StateStore for ThreadStore {
 
     fn scan(&self, scan: Scan) -> Answer<'_, Page<Scanned>> {
         self.run(move |store| async move { store.scan(scan).await })
+    }
+
+    fn index(&self, request: IndexRequest) -> Answer<'_, IndexAnswer> {
+        self.run(move |store| async move { store.index(request).await })
     }
 }

@@ -12,6 +12,7 @@ use millet_core::{
     store::{
         Change, Commit, Incoming, MessageId, Page, Part, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
+        index::{IndexAnswer, IndexRequest},
     },
     world::Spawner,
 };
@@ -230,4 +231,5 @@ impl StateStore for NodeStore {
     untrapped!(parked<'a>(after: Option<&'a GrainId>, limit: usize) -> Page<GrainId>);
     untrapped!(slots<'a>(ty: &'a GrainType) -> Vec<String>);
     untrapped!(scan<'a>(scan: Scan) -> Page<Scanned>);
+    untrapped!(index<'a>(request: IndexRequest) -> IndexAnswer);
 }

@@ -119,7 +119,7 @@ impl HeldGrain {
         piece: &'a Piece,
         options: ImportOptions,
     ) -> Result<&'a [String], DataError> {
-        if options.overwrite && !piece.copied_topics.is_empty() && self.holder.history.is_some() {
+        if options.overwrite && !piece.copied_topics.is_empty() && self.grain.history.is_some() {
             let plan =
                 Plan::new(&self.stores, &self.grain.id, Some(self.holder.token), piece, options).await?;
             if plan.overwritten().next().is_some() {
@@ -243,7 +243,7 @@ impl HeldGrain {
         Untyped { out: &self.holder.out, grain: &self.grain.id, by: self.holder.token.epoch }
     }
 
-    /// The stores for a command whose writes get their entries, if the type has history (H1).
+    /// The stores for a command whose writes get their entries, if the type has history or indexes (H1, K3).
     pub(super) fn recording(&self, command: OperatorWrite) -> Stores {
         self.recording_except(command, &[])
     }

@@ -117,7 +117,7 @@ fn the_group_applies_publishes_and_restores() {
 fn r24_what_this_build_cannot_apply_stops_the_member() {
     let mut group = MetaGroup::new(|_| {});
     group.apply(vec![entry(1, Some(init()))]).unwrap();
-    let newer = entry(2, Some(Command::FeatureLevel(FEATURE_LEVEL + 1)));
+    let newer = entry(2, Some(Command::FeatureLevel(crate::machine::HIGHEST_LEVEL + 1)));
     assert!(group.apply(vec![newer]).unwrap_err().to_string().contains("upgrade this member"));
     let garbage = ApplyEntry { command: Some(Bytes::from_static(&[9, 9])), ..entry(2, None) };
     assert!(group.apply(vec![garbage]).is_err());
