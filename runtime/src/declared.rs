@@ -75,6 +75,23 @@ impl Declared {
         }
     }
 
+    /// Its indexes, by name.
+    pub fn indexes(&self) -> BTreeMap<String, manifest::Index> {
+        let all = self.grain.indexes.iter().map(|index| {
+            let (name, layout) = (index.name, (index.layout)());
+            let shown = manifest::Index {
+                state: name.state.into(),
+                version: name.version,
+                key: layout.row_key().unwrap_or_default(),
+                shown: layout.value.shape(),
+                code: format!("{:016x}", index.code),
+                unique: name.is_unique,
+            };
+            (name.name.into(), shown)
+        });
+        all.collect()
+    }
+
     /// Whether it has this method, and reads these arguments.
     pub fn takes(&self, method: &str, args: Bytes) -> Result<(), String> {
         let decoded = caught_now(|| self.grain.service.decode_tell(MethodId::of(method), args).map(drop));

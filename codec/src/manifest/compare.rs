@@ -1,6 +1,8 @@
 //! Compares two builds, for the way forward and the way back (D1). Types, states and topics are here; `methods` has
-//! calls and clients, `terms` has retentions and options, and `values` says what a misfit of two shapes means.
+//! calls and clients, `indexes` has those, `terms` has retentions and options, and `values` says what a misfit of two
+//! shapes means.
 
+mod indexes;
 mod methods;
 mod terms;
 #[cfg(test)]
@@ -34,9 +36,11 @@ pub fn compare(old: &Manifest, new: &Manifest) -> Result<Report, ManifestError> 
         report.versions(name, was.versions, is.versions);
         report.states(name, was, is);
         report.tasks(name, was, is);
+        report.indexes(name, was, is);
         report.methods(name, was, is, new);
         report.terms(name, was, is);
     }
+    report.first_index(old, new);
     old.topics.iter().for_each(|(name, was)| report.topic(name, was, new.topics.get(name)));
     let methods = || old.types.values().flat_map(|ty| ty.methods.values());
     if methods().flat_map(|method| &method.open_to).any(|mark| mark.starts_with("client") || mark == "view") {

@@ -50,6 +50,9 @@ pub struct Grain {
     /// Its stored tasks. They are known if its states are.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tasks: BTreeMap<String, Task>,
+    /// Its indexes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub indexes: BTreeMap<String, Index>,
     /// `None` in a manifest of 0.1.2. That also lacks the options of states, `once_by` and `transaction`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub terms: Option<Terms>,
@@ -176,6 +179,24 @@ pub struct Task {
     pub arguments: Shape,
     /// What it returns.
     pub result: Shape,
+}
+
+/// An index of a state or table.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Index {
+    /// The stored name of its state or table.
+    pub state: String,
+    /// Another one has the index filled again.
+    pub version: u32,
+    /// The parts of its key, as a tuple.
+    pub key: Shape,
+    /// Its projection.
+    pub shown: Shape,
+    /// A hash of the text of its functions. It is a text, because other readers of JSON would round a number.
+    pub code: String,
+    /// Its keys must be claimed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unique: bool,
 }
 
 /// A topic.

@@ -36,8 +36,8 @@ mod trace;
 
 pub use compare::{check_same_game, compare};
 pub use document::{
-    Grain, Manifest, ManifestError, Method, Mode, Retention, Routing, State, Task, Terms, Topic, Transaction,
-    is_system,
+    Grain, Index, Manifest, ManifestError, Method, Mode, Retention, Routing, State, Task, Terms, Topic,
+    Transaction, is_system,
 };
 pub use report::{Finding, Report, Severity, Stage};
 pub use shape::{Absent, Field, Shape};

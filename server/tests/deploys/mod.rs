@@ -1,6 +1,7 @@
 //! A new build is checked against a manifest, against a running cluster, and at a node's start.
 
 mod builds;
+mod indexes;
 mod losses;
 
 use std::process::ExitCode;

@@ -114,6 +114,52 @@ const EDITS_OF_TERMS: &str = "
 7000 | 6000 | breaking (forward): topic news retention
 'bytes':100 | 'bytes':99 | breaking (forward): topic news bytes";
 
+/// The same format with an index.
+const WITH_INDEX: &str = r#"{"millet_manifest":1,"build":"1.0","types":{"H":{"routing":{"key":"int"},"versions":[1,1],
+"methods":{},"states":{"pin":{"store":"default","versions":[1,1],"value":"u8"}},"indexes":{
+"by_pin":{"state":"pin","version":1,"key":{"tuple":["u8"]},"shown":"unit","code":"0a"}}}},"topics":{}}"#;
+
+const EDITS_OF_INDEX: &str = "
+['u8'] | ['text'] | breaking (forward): H index by_pin key
+['u8'] | ['u8','u8'] | breaking (forward): H index by_pin key
+'unit','code':'0a' | 'text','code':'0b' | breaking (forward): H index by_pin projection
+'0a' | '0b' | unjudged (forward): H index by_pin function
+1,'key':{'tuple':['u8']},'shown':'unit','code':'0a' | 2,'key':{'tuple':['text']},'shown':'text','code':'0b' | note (forward): H index by_pin
+'state':'pin' | 'state':'other' | note (forward): H index by_pin
+'by_pin' | 'by_code' | note (forward): H index by_code; note (forward): H index by_pin
+'0a' | '0a','unique':true | unjudged (forward): H index by_pin unique
+'version':1 | 'version':2,'unique':true | note (forward): H index by_pin; unjudged (forward): H index by_pin unique
+'indexes' | 'none' | note (forward): H index by_pin
+'u8'}},'indexes' | 'u8','secret':true}},'none' | breaking (forward): H index by_pin";
+
+#[test]
+fn k3_an_index_that_changes_needs_a_new_version() {
+    let old = Manifest::from_json(WITH_INDEX).unwrap();
+    assert_eq!(json!(old), WITH_INDEX.parse::<Value>().unwrap());
+    assert_findings(WITH_INDEX, EDITS_OF_INDEX);
+    for (from, to) in [("['u8']", "['text']"), ("'0a'", "'0b'")] {
+        let report = compare(&old, &edit_of(WITH_INDEX, from, to)).unwrap().to_string();
+        assert!(report.contains("raise its `version` to 2"), "{report}");
+    }
+    let unique = WITH_INDEX.replace(r#""0a""#, r#""0a","unique":true"#);
+    assert_findings(&unique, "\n'1.0' | '1.1' |\n,'unique':true | | note (back): H index by_pin unique");
+    let hidden = WITH_INDEX.replace(r#""unit""#, r#"{"unknown":"untagged"}"#);
+    assert_findings(&hidden, "\n'1.0' | '1.1' | unjudged (forward): H index by_pin projection");
+}
+
+#[test]
+fn the_first_index_ends_the_rollback_of_the_members_also_on_a_new_type() {
+    let (none, mut new) =
+        (edit_of(WITH_INDEX, "'indexes'", "'none'"), Manifest::from_json(WITH_INDEX).unwrap());
+    let subjects = |new: &Manifest| {
+        Vec::from_iter(compare(&none, new).unwrap().findings().map(|found| found.subject.clone()))
+    };
+    assert_eq!(subjects(&new), ["H index by_pin", "indexes"]);
+    let indexed = new.types.insert("H".into(), none.types["H"].clone()).unwrap();
+    new.types.insert("New".into(), indexed);
+    assert_eq!(subjects(&new), ["indexes"]);
+}
+
 #[test]
 fn d1_each_change_is_named_for_the_way_on_which_it_breaks() {
     assert_findings(GOLDEN, EDITS);

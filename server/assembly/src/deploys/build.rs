@@ -128,6 +128,7 @@ impl Build {
             protobuf: ty.service.descriptors.is_some(),
             methods,
             tasks: tasks.unwrap_or_default(),
+            indexes: ty.indexes(),
             terms: Some(retentions(&ty.options)),
         }
     }
