@@ -29,6 +29,8 @@ declare namespace Admin {
     ListChanges: [ListChangesRequest, ListChangesResponse];
     DiffPast: [DiffPastRequest, DiffPastResponse];
     ListReminders: [ListRemindersRequest, ListRemindersResponse];
+    ListIndexes: [ListIndexesRequest, ListIndexesResponse];
+    QueryIndex: [QueryIndexRequest, QueryIndexResponse];
     ListTasks: [ListTasksRequest, ListTasksResponse];
     ShowTask: [ShowTaskRequest, ShowTaskResponse];
     RetryTask: [ChangeTaskRequest, ChangeTaskResponse];
@@ -76,6 +78,10 @@ declare namespace Admin {
   interface HotGrain { name?: GrainName; nodeName: string; callsPerSecond: number }
   interface InboxMessage { id: string; state: string; sender?: GrainName; method: string; argumentsJson: string; arguments: string; sentMs: string; dueMs: string; parkedMs: string; reason: string }
   interface InboxState { name?: GrainName; due: string; timed: string; parked: string; lateMs: string }
+  interface IndexBound { keyJson: string; isExcluded: boolean }
+  interface IndexEntry { keyJson: string; grainKey: string; rowJson?: string; shownJson: string }
+  interface IndexName { type: string; name: string; version?: number }
+  interface IndexStatus { index?: IndexName; state: string; isUnique: boolean; phase: string; readCount: string; reachedKey?: string; markedKeys: string[]; usedMs: string }
   interface LeaseEvent { revision: string; timeMs: string; what: string; node: string; nodeName: string; session: string; grant: string; why: string }
   interface ListChangesRequest { name?: GrainName; filter?: ChangeFilter; page?: Page }
   interface ListChangesResponse { changes: HistoryEntry[]; nextToken: string; retentionMs: string }
@@ -87,6 +93,8 @@ declare namespace Admin {
   interface ListGrainsResponse { grains: GrainState[]; nextToken: string; missing: string[] }
   interface ListInboxesRequest { type: string; key?: string; parked: boolean; token: string }
   interface ListInboxesResponse { inboxes: InboxState[]; nextToken: string }
+  interface ListIndexesRequest { type: string }
+  interface ListIndexesResponse { indexes: IndexStatus[] }
   interface ListMethodsRequest { type: string }
   interface ListMethodsResponse { methods: GrainMethod[] }
   interface ListOperationsRequest {  }
@@ -113,6 +121,8 @@ declare namespace Admin {
   interface OperationRecord { operationId: string; method: string; timeMs: string; from: string; request: string; outcome: string }
   interface Owner { node: string; nodeName: string; session: string; grant: string; generation: number; shard?: number }
   interface Page { size: number; token: string }
+  interface QueryIndexRequest { index?: IndexName; from?: IndexBound; to?: IndexBound; isReverse: boolean; cursor: string; limit: number }
+  interface QueryIndexResponse { entries: IndexEntry[]; nextCursor: string }
   interface ReminderFilter { type: string; key?: string; name?: string }
   interface ReminderState { type: string; key: string; name: string; method: string; dueInMs: string; schedule: string; failures: number; parked: boolean; version: number }
   interface RetryMessagesRequest { filter?: MessageFilter; options?: WriteOptions; anyVersion: boolean }

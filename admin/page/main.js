@@ -8,6 +8,7 @@ import { hot, overview, types } from "./views/activity.js";
 import { audit, events } from "./views/events.js";
 import { grain } from "./views/grain.js";
 import { grains } from "./views/grains.js";
+import { index, indexes } from "./views/indexes.js";
 import { parked } from "./views/messages.js";
 import { nodes } from "./views/nodes.js";
 import { player, players, room, rooms } from "./views/players.js";
@@ -25,6 +26,8 @@ const VIEWS = new Map(
     hot,
     grains,
     grain,
+    indexes,
+    index,
     parked,
     tasks,
     task,
@@ -44,6 +47,7 @@ const NAVIGATION = [
   ["types", "Grain types", "M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5"],
   ["hot", "Hot and slow", "M13 2L4 14h7l-1 8 10-12h-8z"],
   ["grains", "Grains", "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 5 8-5M12 12v9"],
+  ["indexes", "Indexes", "M3 5h18M3 11h6M3 17h6M12 14a4 4 0 1 0 8 0 4 4 0 1 0-8 0M19 17l3 3"],
   ["parked", "Parked messages", "M3 5h18v14H3zM3 7l9 6 9-6"],
   ["tasks", "Tasks", "M3 6l2 2 3-4M12 6h9M3 13l2 2 3-4M12 13h9M4 20h3M12 20h9"],
   ["players", "Players", "M8 7a4 4 0 1 0 8 0 4 4 0 1 0-8 0M4 21c0-8 16-8 16 0"],

@@ -6,8 +6,8 @@
 //! - `guard`: authorization.
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes. `request_text`: a request in the audit.
-//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `task`, `history`, `job`, `data`, `store`:
-//!   one service each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `task`, `index`, `history`, `job`, `data`,
+//!   `store`: one service each.
 //! - `console`: what only the console asks for.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `reshard`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
@@ -29,6 +29,7 @@ mod guard;
 mod hashes;
 mod history;
 mod inbox;
+mod index;
 mod inspect;
 mod inspect_data;
 mod job;
@@ -68,10 +69,10 @@ use millet_proto::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
         console_service_server::ConsoleServiceServer, data_service_server::DataServiceServer,
         grain_service_server::GrainServiceServer, history_service_server::HistoryServiceServer,
-        inbox_service_server::InboxServiceServer, job_service_server::JobServiceServer,
-        node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
-        reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
-        task_service_server::TaskServiceServer,
+        inbox_service_server::InboxServiceServer, index_service_server::IndexServiceServer,
+        job_service_server::JobServiceServer, node_service_server::NodeServiceServer,
+        placement_service_server::PlacementServiceServer, reminder_service_server::ReminderServiceServer,
+        store_service_server::StoreServiceServer, task_service_server::TaskServiceServer,
     },
     status::cause::StatusCause,
     wire::{
@@ -225,6 +226,7 @@ impl Admin {
             .add_service(InboxServiceServer::new(inbox::Service(self.clone())))
             .add_service(StoreServiceServer::new(store::Service(self.clone())))
             .add_service(TaskServiceServer::new(task::Service(self.clone())))
+            .add_service(IndexServiceServer::new(index::Service(self.clone())))
             .add_service(data)
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];

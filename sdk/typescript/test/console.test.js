@@ -197,6 +197,28 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
     equal(await card(page, "Status").getByRole("button").count(), 0);
   });
 
+  await t.test("queries an index by pages", async () => {
+    await open(page, "Indexes");
+    await shows(card(page, "Indexes"), "by_stagereadygame.Quest1goal");
+    await fitsPhone(page, "indexes");
+    await press(card(page, "Indexes").getByRole("link").first());
+    await shows(card(page, "Entries"), /\[49, "<img src=x.*\\u\{202e\}/);
+    await press(button(card(page, "Entries"), "Next"));
+    await shows(card(page, "Entries"), /Page 2.*\[59, /);
+    await page.getByLabel("From").fill("seven");
+    await press(page.locator("button[name=show]"));
+    await shows(card(page, "Entries"), "write texts in quotes");
+    await page.getByLabel("From").fill("57");
+    await page.getByLabel("Order").selectOption("Highest first");
+    await press(page.locator("button[name=show]"));
+    await shows(card(page, "Entries"), /Projection\[59, .*\[57, /);
+    equal(await card(page, "Entries").locator("tbody tr").count(), 3);
+    ok(!(await page.textContent("main")).includes("\u202e"));
+    equal(await page.locator("main img").count(), 0);
+    await fitsPhone(page, "index");
+    await isAccessible(page);
+  });
+
   await t.test("sees calls, errors, and hot and slow grains", async () => {
     await insist(page, "hunt", { from: 0, to: 60 });
     await open(page, "Hot and slow");

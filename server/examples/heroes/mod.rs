@@ -1,4 +1,5 @@
-//! Grains with everything that the console shows: states, a table, a reminder, sends that are parked, shards, and a task.
+//! Grains with everything that the console shows: states, a table, a reminder, sends that are parked, shards, a task
+//! and an index.
 
 use std::time::Duration;
 
@@ -81,9 +82,12 @@ impl Monster {
     }
 }
 
-/// A grain with a stored task.
+/// A grain with a stored task, and an index with more entries than a page has.
 #[derive(millet::all::Grain)]
 pub struct Quest {
+    #[state("goal")]
+    #[index(BY_STAGE: (u64, String) = |goal| Vec::from_iter((0..60).map(|n| (n, goal.clone()))), show: String = String::clone)]
+    goal: Persistent<String>,
     #[tasks]
     tasks: Tasks,
 }
@@ -100,10 +104,11 @@ impl Quest {
         task.step("travel", async |_| Err(StepError::unknown(&text))).tries(1).await
     }
 
-    /// Starts the task, with `text` as its name, its progress and its error.
+    /// Starts the task, with `text` as its name, its progress and its error. It is also the goal.
     #[outside]
     #[once]
     async fn begin(&mut self, ctx: &Ctx<Self>, text: String) -> Result<(), PlatformError> {
+        self.goal.clone_from(&text);
         self.tasks.start(ctx, &text, Self::escort(text.clone())).map(drop)
     }
 }

@@ -3,6 +3,7 @@
 mod clients;
 mod console;
 mod grains;
+mod indexes;
 mod labels;
 mod members;
 mod nodes;

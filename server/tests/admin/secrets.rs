@@ -107,15 +107,15 @@ async fn only_an_export_has_a_secret() {
 #[test]
 fn the_methods_that_the_role_view_has_for_grains_data_are_known() {
     let is_data = |path: &str| {
-        ["Grain", "Data", "Inbox", "Task", "Console"]
+        ["Grain", "Data", "Inbox", "Index", "Task", "Console"]
             .iter()
             .any(|of| path.contains(&format!(".{of}Service/")))
     };
     let open = declared().filter(|(path, needs)| *needs == Permission::View && is_data(path));
     let mut methods: Vec<_> = open.filter_map(|(path, _)| path.rsplit('/').next()).collect();
     methods.sort_unstable();
-    let known = "CountGrains GetActivity GetCaller GetGrain GetState ListEvents ListGrains ListInboxes ListKinds \
-                 ListMethods ListStored ListTables ListTasks SearchGrains ShowTask";
+    let known = "CountGrains CountIndex GetActivity GetCaller GetGrain GetState ListEvents ListGrains ListInboxes \
+                 ListIndexes ListKinds ListMethods ListStored ListTables ListTasks QueryIndex SearchGrains ShowTask";
     assert_eq!(methods.join(" "), known);
 }
 

@@ -20,7 +20,7 @@ pub(super) const PREFIX: &str = "/console/api/";
 const RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The methods that the page uses. A browser reaches no other.
-const NAMES: [&str; 31] = [
+const NAMES: [&str; 33] = [
     "CallGrain",
     "CancelTask",
     "DiffPast",
@@ -37,6 +37,7 @@ const NAMES: [&str; 31] = [
     "ListClients",
     "ListEvents",
     "ListInboxes",
+    "ListIndexes",
     "ListMethods",
     "ListOperations",
     "ListReminders",
@@ -46,6 +47,7 @@ const NAMES: [&str; 31] = [
     "ListStored",
     "ListTables",
     "ListTasks",
+    "QueryIndex",
     "RetryMessages",
     "RetryTask",
     "SearchGrains",

@@ -24,6 +24,7 @@ const FILES: &[(&str, &str)] = files![
     "views/grain.js",
     "views/grains.js",
     "views/history.js",
+    "views/indexes.js",
     "views/messages.js",
     "views/nodes.js",
     "views/players.js",
