@@ -6,7 +6,7 @@ use crate::{
     audit, bench, call, check, client, context, data, dev, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
-    grain, history, inbox, job, lease, meta, node,
+    grain, history, inbox, index, job, lease, meta, node,
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
@@ -66,6 +66,9 @@ pub enum Command {
     /// Stored tasks: their steps, attempts and errors; retrying and cancelling them.
     #[command(subcommand)]
     Task(task::Command),
+    /// Indexes: how far they are filled, queries and counts; refilling and dropping one.
+    #[command(subcommand)]
+    Index(index::Command),
     /// Jobs, which call one method on many grains, once each.
     #[command(subcommand)]
     Job(job::Command),
@@ -135,6 +138,7 @@ impl Command {
             Self::History(history) => history.is_read(),
             Self::Inbox(inbox) => inbox.is_read(),
             Self::Task(task) => task.is_read(),
+            Self::Index(index) => index.is_read(),
             Self::Data(data) => matches!(data, data::Command::List { .. }),
             Self::Store(store) => matches!(store, store::Command::Status),
             Self::Node(node) => node.is_read(),
@@ -158,6 +162,7 @@ impl Command {
             Self::History(history) => !history.is_read(),
             Self::Inbox(inbox) => !inbox.is_read(),
             Self::Task(task) => !task.is_read(),
+            Self::Index(index) => !index.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
             Self::Data(data) => !matches!(
@@ -196,6 +201,7 @@ impl Command {
             Self::History(history) => history::run(history, session).await?.into(),
             Self::Inbox(inbox) => inbox::run(inbox, session).await?.into(),
             Self::Task(task) => task::run(task, session).await?.into(),
+            Self::Index(index) => index::run(index, session).await?.into(),
             Self::Data(data) => data::run(data, session).await?,
             Self::Store(store) => store::run(store, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),

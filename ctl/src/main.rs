@@ -21,6 +21,8 @@ mod global;
 mod grain;
 mod history;
 mod inbox;
+mod index;
+mod index_keys;
 mod input;
 mod job;
 mod json;

@@ -225,6 +225,12 @@ impl Answer {
         Self { json, rows, names, body: Body::Grid(grid), notes: Vec::new(), exit: Exit::Done }
     }
 
+    /// The response that a list was made from.
+    pub fn whole<M: Message + Name>(mut self, message: &M) -> Self {
+        self.json = json::of(message);
+        self
+    }
+
     /// Other rows than the one that the whole is.
     pub fn rows<R: Message + Name>(mut self, rows: &[R]) -> Self {
         self.rows = rows.iter().map(json::of).collect();

@@ -8,6 +8,7 @@ use millet_proto::{
         client_service_client::ClientServiceClient, cluster_service_client::ClusterServiceClient,
         data_service_client::DataServiceClient, grain_service_client::GrainServiceClient,
         history_service_client::HistoryServiceClient, inbox_service_client::InboxServiceClient,
+        index_service_client::IndexServiceClient, manifest_service_client::ManifestServiceClient,
         node_service_client::NodeServiceClient, placement_service_client::PlacementServiceClient,
         reminder_service_client::ReminderServiceClient, store_service_client::StoreServiceClient,
         task_service_client::TaskServiceClient,
@@ -170,6 +171,14 @@ impl Session {
 
     pub(crate) async fn tasks(&self) -> Result<TaskServiceClient<Link>, Trouble> {
         Ok(TaskServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn indexes(&self) -> Result<IndexServiceClient<Link>, Trouble> {
+        Ok(IndexServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn manifests(&self) -> Result<ManifestServiceClient<Link>, Trouble> {
+        Ok(ManifestServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub(crate) async fn inboxes(&self) -> Result<InboxServiceClient<Link>, Trouble> {

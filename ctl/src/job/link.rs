@@ -1,18 +1,24 @@
 //! The requests of `milletctl job`. Each may be retried, also at another node.
 
+use std::collections::BTreeSet;
+
 use millet_proto::admin::{
-    GetJobRequest, Job, JobState, ListStoredRequest, Page, job_service_client::JobServiceClient,
+    GetJobRequest, Job, JobState, ListStoredRequest, Page, QueryIndexRequest,
+    job_service_client::JobServiceClient,
 };
 use tonic::{Response, Status};
 
 use crate::{
-    exit::Trouble,
+    exit::{Exit, Trouble},
+    index_keys::{PAGE_ENTRIES, about_index},
     progress::{Progress, patiently},
     session::{Link, Session},
 };
 
 /// Between two looks at a job that runs.
 const POLL: std::time::Duration = std::time::Duration::from_millis(250);
+/// The most grains of a query. Their keys are held in memory, as those of a file are.
+const FOUND_GRAINS: usize = 10_000_000;
 
 /// A connection that is made again after an error.
 pub(super) struct Jobs<'a> {
@@ -53,6 +59,14 @@ impl<'a> Jobs<'a> {
         Ok(answer.map_err(|status| self.unread(&status))?.job.unwrap_or_default())
     }
 
+    /// `None` if there is no such job.
+    pub(super) async fn find(&mut self, id: &str) -> Result<Option<Job>, Trouble> {
+        match self.get(id).await {
+            Err(trouble) if trouble.exit == Exit::NotFound => Ok(None),
+            job => job.map(Some),
+        }
+    }
+
     /// Until the job neither runs nor has a call under way.
     pub(super) async fn wait(&mut self, id: &str) -> Result<Job, Trouble> {
         let mut progress = Progress::begin();
@@ -63,6 +77,29 @@ impl<'a> Jobs<'a> {
             }
             progress.show(&counts(&job));
             tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// The key of each grain that a query finds. Their order does not depend on their entries.
+    pub(super) async fn found(&self, query: QueryIndexRequest) -> Result<BTreeSet<String>, Trouble> {
+        let (mut indexes, mut progress) = (self.session.indexes().await?, Progress::begin());
+        let (mut ask, mut keys) = (QueryIndexRequest { limit: PAGE_ENTRIES, ..query }, BTreeSet::new());
+        loop {
+            let page = patiently(async || indexes.query_index(ask.clone()).await).await;
+            let page = page.map_err(|status| about_index(self.unread(&status)))?;
+            keys.extend(page.entries.into_iter().map(|entry| entry.grain_key));
+            if keys.len() > FOUND_GRAINS {
+                let what = format!("the query finds more than {FOUND_GRAINS} grains");
+                return Err(Trouble::usage(
+                    what,
+                    "start several jobs for smaller ranges of keys, or take --all",
+                ));
+            }
+            if page.next_cursor.is_empty() {
+                return Ok(keys);
+            }
+            ask.cursor = page.next_cursor;
+            progress.show(&format!("found {} grains", keys.len()));
         }
     }
 

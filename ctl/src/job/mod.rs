@@ -25,7 +25,7 @@ use link::{Jobs, counts};
 #[derive(Subcommand)]
 pub enum Command {
     /// Starts a job. It goes on by itself, also after crashes. The same command again changes nothing.
-    Start(start::Start),
+    Start(Box<start::Start>),
     /// All jobs.
     List,
     /// How far a job is.

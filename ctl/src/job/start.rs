@@ -1,4 +1,4 @@
-//! `milletctl job start`: reads the list, has all of it checked, and then stores it part by part.
+//! `milletctl job start`: reads the list from a file or a query, has all of it checked, and then stores it part by part.
 
 use std::{
     collections::BTreeMap,
@@ -7,11 +7,13 @@ use std::{
 
 use clap::Args;
 use millet_core::limits;
-use millet_proto::admin::{Job, JobTarget, StartJobRequest};
+use millet_proto::admin::{Job, JobState, JobTarget, StartJobRequest};
+use tonic::Code;
 
 use super::link::Jobs;
 use crate::{
-    exit::Trouble,
+    exit::{Exit, Trouble},
+    index_keys::Keys,
     input,
     progress::Progress,
     text::{clean, count, span},
@@ -37,11 +39,16 @@ pub struct Start {
     #[arg(value_name = "JSON", default_value = "", hide_default_value = true)]
     arguments: String,
     /// Calls every grain of the type that has a stored state.
-    #[arg(long, required_unless_present = "list", conflicts_with = "list")]
+    #[arg(long, required_unless_present_any = ["list", "index"], conflicts_with_all = ["list", "index"])]
     all: bool,
     /// Calls these grains. Each line is KEY, TYPE/KEY, or {"key":KEY,"args":JSON}.
     #[arg(long, value_name = "FILE")]
     list: Option<PathBuf>,
+    /// Calls each grain once that this index has now, under the keys that the next flags choose.
+    #[arg(long, value_name = "NAME", conflicts_with = "list")]
+    index: Option<String>,
+    #[command(flatten)]
+    keys: Keys,
     /// At most so many calls a second, up to 10000.
     #[arg(long, value_name = "N", default_value_t = 100)]
     rate: u32,
@@ -61,8 +68,15 @@ pub struct Start {
 impl Start {
     /// Returns the requests that store the job, after a node has checked them all.
     pub(super) async fn check(&self, jobs: &mut Jobs<'_>) -> Result<Vec<StartJobRequest>, Trouble> {
-        let targets =
-            self.list.as_deref().map(|path| read_list(path, &self.of)).transpose()?.unwrap_or_default();
+        let targets = match (&self.index, &self.list) {
+            (Some(index), _) => self.query(jobs, index).await?,
+            (None, _) if self.keys != Keys::default() => {
+                let what = "keys and --version choose among the entries of an index";
+                return Err(Trouble::usage(what, "name it with --index, instead of --all or --list"));
+            }
+            (None, Some(path)) => read_list(path, &self.of)?,
+            (None, None) => Vec::new(),
+        };
         let mut whole = StartJobRequest {
             id: self.id.clone(),
             r#type: self.of.clone(),
@@ -89,6 +103,19 @@ impl Start {
         Ok(parts)
     }
 
+    /// A query finds other grains later, often because of the job's own calls. A job keeps its first list.
+    async fn query(&self, jobs: &mut Jobs<'_>, index: &str) -> Result<Vec<JobTarget>, Trouble> {
+        let keys = jobs.found(self.keys.request(&self.of, index)).await?;
+        match jobs.find(&self.id).await? {
+            Some(job) if job.total != keys.len() as u64 => Err(other_list(&job)),
+            _ if keys.is_empty() => {
+                let next = "no job was started; see milletctl index query";
+                Err(Trouble::new(Exit::NotFound, "the query finds no grain", next))
+            }
+            _ => Ok(keys.into_iter().map(|key| JobTarget { key, ..Default::default() }).collect()),
+        }
+    }
+
     /// What follows the word "call".
     pub(super) fn plan(&self, total: u64) -> String {
         let time = span(total * 1000 / u64::from(self.rate.max(1)));
@@ -101,10 +128,26 @@ impl Start {
         for part in parts {
             progress.show(&format!("stored {} of {}", part.offset, part.total));
             let answer = jobs.ask(async |jobs| jobs.start_job(part.clone()).await).await;
+            if self.index.is_some() && answer.as_ref().is_err_and(|status| status.code() == Code::Aborted) {
+                return Err(other_list(&jobs.get(&self.id).await?));
+            }
             job = answer.map_err(|status| jobs.unwritten(&status))?.job;
         }
         Ok(job.unwrap_or_default())
     }
+}
+
+/// The refusal of a query's list for a job that exists.
+fn other_list(job: &Job) -> Trouble {
+    let what =
+        format!("the job {} exists, with another list or call; this command has called nobody", job.id);
+    let next = match job.state() {
+        JobState::Loading => {
+            "its list was never stored whole, so it has called nobody either; choose a new id".into()
+        }
+        _ => format!("it keeps the grains of its first start: see milletctl job status {}", job.id),
+    };
+    Trouble::new(Exit::Conflict, what, next)
 }
 
 /// One request at least.

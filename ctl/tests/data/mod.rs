@@ -1,4 +1,4 @@
-//! Stored data: `milletctl data`, `store`, `inbox` and `task` on real nodes, and what programs do with the same grain.
+//! Stored data: `milletctl data`, `store`, `inbox`, `index` and `task` on real nodes, and what programs do with the same grain.
 
 mod caravan;
 mod changes;
@@ -8,6 +8,7 @@ mod drawn_renames;
 mod hero;
 mod history;
 mod inboxes;
+mod indexes;
 mod jobs;
 mod programs;
 mod refusals;

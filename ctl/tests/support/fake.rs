@@ -11,6 +11,7 @@ use millet_proto::{
         grain_service_server::{GrainService, GrainServiceServer},
         history_service_server::HistoryServiceServer,
         inbox_service_server::InboxServiceServer,
+        index_service_server::IndexServiceServer,
         job_service_server::JobServiceServer,
         node_service_server::{NodeService, NodeServiceServer},
         placement_service_server::{PlacementService, PlacementServiceServer},
@@ -48,6 +49,7 @@ pub async fn start() -> String {
         .add_service(InboxServiceServer::new(Fake))
         .add_service(ReminderServiceServer::new(Fake))
         .add_service(TaskServiceServer::new(Fake))
+        .add_service(IndexServiceServer::new(Fake))
         .add_service(DataServiceServer::new(Fake))
         .add_service(StoreServiceServer::new(FakeStore::default()))
         .add_service(MembersServer::new(Fake))

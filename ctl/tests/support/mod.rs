@@ -7,6 +7,7 @@ mod fake_clients;
 mod fake_data;
 mod fake_history;
 mod fake_inboxes;
+mod fake_indexes;
 mod fake_jobs;
 mod fake_reminders;
 mod fake_tasks;

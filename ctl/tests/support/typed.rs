@@ -104,7 +104,22 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "inbox retry inn --parked --any-version --operation-id r-2",
         ],
     ),
-    ("job-start", &["job start j inn refund --all --dry-run", "job start j inn refund --all"]),
+    ("index-list", &["* index list inn"]),
+    (
+        "index-query",
+        &["* index query inn by_name --limit 2", "index query inn by_name --all --cursor -second"],
+    ),
+    ("index-count", &["index count inn by_name --from ada", "index count inn by_name -o json"]),
+    ("index-refill", &["index refill inn by_name"]),
+    ("index-drop", &["index drop inn by_room --version 1", "index drop inn by_room"]),
+    (
+        "job-start",
+        &[
+            "job start j inn refund --all --dry-run",
+            "job start j inn refund --all",
+            "job start j inn refund --index by_name --from ada --dry-run",
+        ],
+    ),
     ("job-list", &["job list"]),
     ("job-status", &["job status j -o json"]),
     ("job-wait", &["job wait j"]),
