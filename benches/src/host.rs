@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     child::{self, Child, Nodes, Variables},
     counter::Count,
-    drive,
+    drive, orders,
     rows::commit::grain::Account,
     stored::{Leased, LeasedCounters},
     sweeps::install_boards,
@@ -31,6 +31,8 @@ const WORKER: &str = "worker";
 const ACCOUNTS: &str = "accounts";
 /// A node of leaderboards that joins members.
 const BOARDS: &str = "boards";
+/// A node of orders that joins members.
+const ORDERS: &str = "orders";
 /// Runs the rest of its words under a launcher.
 const LAUNCH: &str = "launch";
 
@@ -48,6 +50,9 @@ pub fn run(words: &[&str]) -> Result<()> {
         [BOARDS, dir, members, store] => {
             serve(install_boards(joining(Path::new(dir), &list(members), store)), false)
         }
+        [ORDERS, dir, members, build] => {
+            serve(orders::install(joining(Path::new(dir), &list(members), ""), build)?, false)
+        }
         #[cfg(target_os = "linux")]
         [LAUNCH, rest @ ..] => {
             let mut command = vec![std::env::current_exe()?.into_os_string(), "child".into()];
@@ -57,7 +62,7 @@ pub fn run(words: &[&str]) -> Result<()> {
         _ => {
             bail!(
                 "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER} or {ACCOUNTS} FOLDER MEMBERS, \
-                 {BOARDS} FOLDER MEMBERS STORE, {LAUNCH} …"
+                 {BOARDS} FOLDER MEMBERS STORE, {ORDERS} FOLDER MEMBERS BUILD, {LAUNCH} …"
             )
         }
     }
@@ -77,8 +82,8 @@ fn host(dir: &str, peer: &str, members: &str, first: bool, store: &str) -> Resul
 }
 
 /// Runs a node until the parent ends. When it is ready it says its address, and a member also its cluster. Told
-/// `leave`, it leaves in order. Told `taken` or `repeated`, it says that counter. Told `status`, it says its
-/// [`MemberStatus`]. Told anything else, it says how often it has synced its log.
+/// `leave`, it leaves in order. Told `taken` or `repeated`, it says that counter. Told `session` or `status`, it says its
+/// session or its [`MemberStatus`]. Told anything else, it says how often it has synced its log.
 fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
     let told = child::end_with_parent();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
@@ -105,6 +110,7 @@ fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
             continue;
         }
         let count = match line.as_str() {
+            "session" => node.directory().living_session().context("a session")?.0,
             "taken" => node.runtime().commits().read(Counter::Taken),
             "repeated" => node.runtime().commits().read(Counter::Repeated),
             _ => node.member().and_then(|member| member.log_syncs()).context("a member that runs")?.count(),
@@ -265,6 +271,11 @@ impl Members {
     /// A ready node of leaderboards, in a process of its own.
     pub fn boards_process(&self, name: &str) -> Result<Child> {
         self.join(&[BOARDS], name, &[&self.store])?.ready()
+    }
+
+    /// A ready node of orders with this build, in a process of its own.
+    pub fn orders_process(&self, name: &str, build: &str) -> Result<Child> {
+        self.join(&[ORDERS], name, &[build])?.ready()
     }
 
     /// Starts a child with the words `TASK FOLDER MEMBERS REST`.

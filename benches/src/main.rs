@@ -7,6 +7,7 @@
 //! `sweeps`: how cost grows, one file each; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
 //! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends. `sleeping`: many sleeping tasks.
+//! `orders`: grains with an index. `filling`: a deploy that adds that index.
 
 mod bare;
 mod child;
@@ -14,11 +15,13 @@ mod counter;
 mod counts;
 mod drive;
 mod edge;
+mod filling;
 mod floors;
 mod host;
 mod memory;
 mod moves;
 mod node;
+mod orders;
 mod reminders;
 mod replica;
 mod row;
@@ -49,6 +52,7 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches reminders kill|idle COUNT
        millet-benches timed COUNT GRAINS AFTER_S SPREAD_S
        millet-benches sleeping COUNT GRAINS AFTER_S
+       millet-benches filling COUNT | --smoke
        millet-benches moves migrate GRAINS | restart ROUNDS";
 
 fn main() -> ExitCode {
@@ -82,6 +86,7 @@ fn act(words: &[&str]) -> Result<()> {
         }
         ["timed", words @ ..] => println!("{}", timed::run(words)?),
         ["sleeping", words @ ..] => println!("{}", sleeping::run(words)?),
+        ["filling", count] => println!("{}", filling::run(count)?),
         ["moves", "migrate", grains] => {
             println!("{}", moves::migrate(grains.parse().context("GRAINS is a number")?)?)
         }

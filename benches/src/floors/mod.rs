@@ -8,5 +8,6 @@ pub mod etcd;
 pub mod nats;
 pub mod net;
 pub mod restate;
+pub mod select;
 pub mod sql;
 pub mod swap;

@@ -8,6 +8,7 @@ mod edge;
 mod failover;
 mod idle_bytes;
 mod idle_cluster;
+mod index;
 mod lease;
 mod mailbox;
 mod overload;
@@ -34,6 +35,10 @@ pub const ROWS: &[Row] = &[
     lease::ROW,
     state_write::ROW,
     state_write::ROW_HISTORY,
+    index::page::POSTGRES,
+    index::page::SIZE,
+    index::save::BUILT_IN,
+    index::save::POSTGRES,
     idle_cluster::ROW,
     failover::ROW,
     overload::ROW,

@@ -301,6 +301,7 @@ const LONG: &[Step] = &[
     long("kubernetes", "cargo xtask kubernetes --quick"),
     long("bench-tests", "cargo test --benches --package millet-benches"),
     long("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
+    long("filling", r#""$BUILT/millet-benches" filling --smoke"#),
     long("bench", "cargo xtask bench --smoke"),
     long(
         "peers",

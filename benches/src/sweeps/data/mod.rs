@@ -12,3 +12,8 @@ mod rig;
 pub mod saves;
 pub mod table;
 mod usage;
+
+pub use self::{
+    load::Load,
+    rig::{Rig, Store, seconds, wait},
+};
