@@ -96,16 +96,17 @@ async fn k3_a_new_version_is_filled_and_the_old_one_goes_after_a_day() {
     cluster.roll_out(doubled::grains, async |_| ()).await.unwrap();
     let page = doubled::Order::BY_TOTAL.query(node(&cluster)).page(9).await.unwrap();
     assert_eq!((page.entries[0].key, phases(cluster.store()).await.len()), (42, 4));
-    for build in [doubled::grains, plain::grains] {
-        let count = phases(cluster.store()).await.len();
-        cluster.roll_out(build, async |_| ()).await.unwrap();
-        cluster.skip(Duration::from_hours(22)).await;
-        pass(Duration::from_secs(61 * 60)).await;
-        assert_eq!(phases(cluster.store()).await.len(), count, "a rollback may still need them");
-        cluster.skip(Duration::from_hours(2)).await;
-        pass(Duration::from_secs(61 * 60)).await;
-        assert_eq!(phases(cluster.store()).await, vec![Phase::Ready; usize::from(count > 1)]);
-    }
+    cluster.skip(Duration::from_hours(22)).await;
+    pass(Duration::from_mins(61)).await;
+    assert_eq!(phases(cluster.store()).await.len(), 4, "a rollback may still need them");
+    cluster.skip(Duration::from_hours(2)).await;
+    pass(Duration::from_secs(9)).await;
+    assert_eq!(phases(cluster.store()).await, [Phase::Ready]);
+
+    cluster.roll_out(plain::grains, async |_| ()).await.unwrap();
+    cluster.skip(Duration::from_hours(24)).await;
+    pass(Duration::from_mins(61)).await;
+    assert_eq!(phases(cluster.store()).await, [], "a type that has no index any more");
 }
 
 #[tokio::test(start_paused = true)]

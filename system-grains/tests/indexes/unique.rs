@@ -24,6 +24,12 @@ impl Player {
         Ok(())
     }
 
+    #[transaction]
+    async fn rename_late(&mut self, ctx: &Ctx<Self>, name: String, pause: Duration) -> CallResult<()> {
+        pass(pause).await;
+        self.rename(ctx, name).await
+    }
+
     /// Renames itself and another player. With `gives_up`, it then fails.
     #[transaction]
     async fn rename_both(
@@ -60,10 +66,18 @@ async fn names(cluster: &Cluster) -> String {
 
 async fn one_of_many_gets_the_name(cluster: Cluster) {
     assert_eq!(names(&cluster).await, "");
-    let slow = cluster.inject(Writes::any().times(usize::MAX), StoreFault::Delay(Duration::from_millis(50)));
-    let tries =
-        join_all((0..12).map(async |key| cluster.get::<PlayerService>(key).rename("ada".into()).await)).await;
-    drop(slow);
+    cluster.slow_store(Duration::from_millis(50));
+    let _slow =
+        cluster.inject(Writes::any().times(usize::MAX), StoreFault::Delay(Duration::from_millis(300)));
+    // The older transactions come later and wait, so the first one lets go of the key's grain before it is stored.
+    let rename = async |key: u64| {
+        pass(Duration::from_millis(key)).await;
+        cluster
+            .get::<PlayerService>(key)
+            .rename_late("ada".into(), Duration::from_millis(3 * (12 - key)))
+            .await
+    };
+    let tries = join_all((0..12).map(rename)).await;
     let winners = Vec::from_iter((0..12).filter(|key| tries[*key].is_ok()));
     assert_eq!((winners.len(), names(&cluster).await), (1, format!("ada:{}", winners[0])), "{tries:?}");
     assert!(tries.iter().all(|tried| matches!(tried, Ok(()) | Err(CallError::App(_)))), "{tries:?}");

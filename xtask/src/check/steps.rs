@@ -208,6 +208,11 @@ const LONG: &[Step] = &[
     ),
     long_of(
         PROGRAMS,
+        "many-indexes",
+        "MILLET_PROGRAMS=0..60 cargo test -p millet-programs indexed:: -- --nocapture",
+    ),
+    long_of(
+        PROGRAMS,
         "many-contests",
         "MILLET_PROGRAMS=0..64 cargo test -p millet-programs contests -- --nocapture",
     ),

@@ -38,12 +38,12 @@ struct Run {
 
 /// Shows G16.
 #[test]
-fn after_any_history_a_query_equals_a_scan_in_memory() {
-    campaign(0..12, None);
+fn after_any_history_a_query_equals_a_scan() {
+    campaign(0..3, None);
 }
 
 #[test]
-fn after_any_history_a_query_equals_a_scan_on_postgres() {
+fn after_any_history_a_query_equals_a_scan_in_a_database() {
     match (std::env::var("MILLET_TEST_POSTGRES"), Server::start()) {
         (Ok(url), _) => campaign(12..13, Some(&url)),
         (Err(_), Some(server)) => campaign(12..13, Some(&server.url())),
