@@ -87,8 +87,10 @@ fn fill(members: &Members, node: &Arc<Node>, count: u64) -> Result<Value> {
     orders::store(node, count)?;
     eprintln!("{count} orders are stored, after {:.1?}", began.elapsed());
     let old = [members.orders_process("old0", "plain")?, members.orders_process("old1", "plain")?];
-    let witness =
-        Witness { orders: Orders { node: node.clone(), totals: Some(count) }, books: Arc::default() };
+    let witness = Witness {
+        orders: Orders { node: node.clone(), has_index: true, totals: Some(count) },
+        books: Arc::default(),
+    };
     let load = Load::start(&witness, CALLERS, count);
     load.until(|done| Ok(done >= 100 * CALLERS))?;
 

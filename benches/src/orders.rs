@@ -142,17 +142,22 @@ pub fn install(node: NodeBuilder, build: &str) -> Result<NodeBuilder> {
     })
 }
 
-/// The orders by key, in either build.
+/// The orders by key.
 #[derive(Clone)]
 pub struct Orders {
     pub node: Arc<Node>,
+    /// Whose types the calls have. A local call with those of the other build would take a slower path.
+    pub has_index: bool,
     /// Each call gives its order another total below this number. `None`: it keeps its total.
     pub totals: Option<u64>,
 }
 
 impl drive::Target for Orders {
     async fn ask(&self, key: u64, by: u64) -> Result<u64> {
-        Ok(self.node.get::<OrderService>(key).change(by, self.totals).await?)
+        Ok(match self.has_index {
+            true => self.node.get::<OrderService>(key).change(by, self.totals).await?,
+            false => self.node.get::<plain::OrderService>(key).change(by, self.totals).await?,
+        })
     }
 }
 

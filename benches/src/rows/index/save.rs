@@ -63,7 +63,8 @@ fn saves(store: Store, work: Work, size: Size) -> Result<Figures> {
     let (count, has_index) = (size.of(1_000, 100), work != Work::NoIndex);
     let build = if has_index { NodeBuilder::grain::<Order> } else { NodeBuilder::grain::<plain::Order> };
     Rig::run_with(store, size, build, move |rig| {
-        let target = Orders { node: rig.node.clone(), totals: (work != Work::NoKey).then_some(TOTALS) };
+        let target =
+            Orders { node: rig.node.clone(), has_index, totals: (work != Work::NoKey).then_some(TOTALS) };
         // Every order is stored, indexed and active before the clock runs.
         let place = async |key| target.node.get::<OrderService>(key).place(Details::new(key, count)).await;
         wait(stream::iter(0..count).map(place).buffer_unordered(CALLERS as usize).try_collect::<()>())?;
