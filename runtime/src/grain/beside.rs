@@ -13,7 +13,7 @@ use millet_core::{BootTime, BoxFuture, ErrorKind, GrainId, Key, PlatformError, R
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use crate::{
-    Create, Ctx, Grain, GrainRef, Hosted,
+    Address, Addressee, Create, Ctx, Grain, GrainRef, Hosted,
     activation::{
         Activation, any_ctx::AnyCtx, any_grain::Work, cold::System, host::Host, source::find_resource,
     },
@@ -179,11 +179,16 @@ pub struct Attempt {
 impl Attempt {
     /// A reference whose calls have the same ids in every attempt (T14).
     pub fn reference<S: Hosted>(&self, key: Result<Key, ErrorKind>) -> GrainRef<S> {
-        GrainRef::of(AnyRef::new(
-            self.host.deps.binding(ServiceTable::of::<S>()),
-            key,
-            Some(self.origin.clone()),
-        ))
+        GrainRef::of(self.any_reference(ServiceTable::of::<S>(), key))
+    }
+
+    /// As [`reference`](Self::reference), for an address.
+    pub fn at<S: Addressee>(&self, address: &Address<S>) -> S::Ref {
+        address.bind(&|service, key| self.any_reference(service, key))
+    }
+
+    fn any_reference(&self, service: &'static ServiceTable, key: Result<Key, ErrorKind>) -> AnyRef {
+        AnyRef::new(self.host.deps.binding(service), key, Some(self.origin.clone()))
     }
 
     /// See [`Ctx::resource`].

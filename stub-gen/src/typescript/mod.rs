@@ -161,6 +161,30 @@ mod tests {
     }
 
     #[test]
+    fn an_address_is_a_text_in_every_language() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (files, none) = ([dir.path().join("a.rs")], [""; 0]);
+        let modules = |declared: &str, ty: &str| {
+            let grain = format!(
+                r#"#[millet::grain(name = "Hero")] impl Hero {{ #[client] async fn ask(&self, to: {ty}) -> Vec<{ty}> {{}} }}"#
+            );
+            std::fs::write(&files[0], format!("{declared} {grain}")).expect("written");
+            let all = [
+                super::generate(&files, &none),
+                crate::csharp::generate(&files, &none, "Game"),
+                crate::gdscript::generate(&files, &none, "Game"),
+            ];
+            all.map(|module| module.map(|module| (module.code, module.warnings)).expect("generated"))
+        };
+        let text = modules("", "String");
+        assert_eq!(modules("use millet::Address;", "Address<HeroService>"), text);
+        assert_eq!(modules("use millet::*;", "Address<HeroService>"), text);
+        assert_eq!(modules("", "millet_lite::Address<Listener>"), text);
+        assert_ne!(modules("use post::Address;", "Address<u8>"), text);
+        assert_ne!(modules("#[derive(Serialize)] struct Address<T> { street: T }", "Address<u8>"), text);
+    }
+
+    #[test]
     fn a_folder_without_a_crates_root_is_taken_for_one() {
         let dir = tempfile::tempdir().expect("a folder");
         std::fs::create_dir(dir.path().join("x")).expect("made");

@@ -144,7 +144,7 @@ impl<'a> Shapes<'a> {
         self.library(module, name, &arguments)
     }
 
-    /// Types of the standard library and of common crates.
+    /// Types of the standard library, of common crates and of Millet.
     fn library(&mut self, module: &[String], name: &str, arguments: &[&Type]) -> Option<Shape> {
         let is_from = |krate: &str| module.iter().any(|part| part == krate);
         let is_std = is_from("std") || is_from("core");
@@ -164,6 +164,10 @@ impl<'a> Shapes<'a> {
                 self.unknown(name, "it has one form in events and another in results; send a String")
             }
             ("String" | "str" | "char" | "PathBuf", []) => Shape::STRING,
+            // A name that a glob import has brought has no module.
+            ("Address", [_]) if module.first().is_none_or(|krate| krate.starts_with("millet")) => {
+                Shape::STRING
+            }
             ("Bytes" | "BytesMut" | "ByteBuf", []) => self.api.scalar("bytes", Shape::STRING),
             ("Duration", []) if is_std => time("secs", "nanos"),
             ("SystemTime", []) if is_std => time("secs_since_epoch", "nanos_since_epoch"),

@@ -15,7 +15,7 @@ use millet_core::{
     BoxFuture, GrainId, PlatformError, RequestId,
     callee::{Addressable, IntoKey},
 };
-use millet_runtime::{EffectKey, Hosted, RowValue, beside::Attempt};
+use millet_runtime::{Address, Addressee, EffectKey, Hosted, RowValue, beside::Attempt};
 
 use super::{
     attempts::Failure,
@@ -60,6 +60,11 @@ impl Step {
         deadline: Duration,
     ) -> <S::Interface as Hosted>::Ref {
         self.0.attempt.reference::<S::Interface>(key.into_key()).with_deadline(deadline).into()
+    }
+
+    /// As [`get`](Self::get), for an address.
+    pub fn at<S: Addressee>(&self, address: &Address<S>) -> S::Ref {
+        self.0.attempt.at(address)
     }
 
     /// The idempotency key for a request to an outside system.

@@ -8,6 +8,7 @@ use millet::{
     all::*,
     manifest::{Severity, compare},
     rt::serde_json,
+    tasks::{StepError, Task, TaskResult, Tasks},
     testing::{Cluster, pass},
 };
 
@@ -218,4 +219,37 @@ async fn a_build_that_cannot_read_stored_addresses_is_named_by_the_check_and_by_
     cluster.add_with(|node| node.grain::<narrower::Paper>()).await.unwrap();
     let error = cluster.get::<narrower::Paper>(1).count().await.unwrap_err().to_string();
     assert!(error.contains(r#"the address of a guide.Reader, not of a "guide.Club""#), "{error}");
+}
+
+#[derive(Grain)]
+pub struct Bursar {
+    #[tasks]
+    tasks: Tasks,
+}
+
+#[millet::grain(name = "test.Bursar", key = int)]
+impl Bursar {
+    /// Its step fails once, after the payment.
+    #[task]
+    async fn grant(task: &mut Task, payee: Address<Payee>) -> TaskResult<()> {
+        task.step("pay", async move |step| {
+            step.at(&payee).credit(5).await?;
+            if step.attempt() == 1 { Err(StepError::unknown("the line has dropped")) } else { Ok(()) }
+        })
+        .await
+    }
+
+    async fn award(&mut self, ctx: &Ctx<Self>, payee: Address<Payee>) -> Result<(), PlatformError> {
+        self.tasks.start(ctx, &payee.to_string(), Self::grant(payee)).map(drop)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_is_retried_pays_an_address_once() {
+    let cluster = Cluster::start(2, |node| payroll(node).grain::<Bursar>()).await.unwrap();
+    for payee in payees().unwrap() {
+        cluster.get::<Bursar>(1).award(payee.clone()).await.unwrap();
+        pass(60 * SECOND).await;
+        assert_eq!(cluster.at(&payee).coins().await, Ok(5));
+    }
 }
