@@ -10,6 +10,7 @@ pub mod guild;
 pub mod inn;
 pub mod news;
 pub mod oracle;
+pub mod orders;
 pub mod places;
 pub mod process;
 pub mod race;

@@ -2,6 +2,8 @@
 
 #[path = "manual/news.rs"]
 mod news;
+#[path = "manual/orders.rs"]
+mod orders;
 #[path = "manual/process.rs"]
 mod process;
 #[path = "manual/race.rs"]
