@@ -48,6 +48,8 @@ create or replace function @.is_reserved(_row_key bytea) returns boolean languag
 $$;
 
 -- Replaces an owner's entries. With `id + 0`, no plan reads the whole index to find them.
+--
+-- A mark leaves the old entries. A query reads marks and entries at two instants, and must find one of them.
 create or replace function @.put_listing(_hash bigint, _id bigint, _owner bytea, _listing bytea) returns void language plpgsql as $$
 declare _places bytea[] := '{}'; _values bytea[] := '{}'; _place bytea; _value bytea; next int := 0; size int;
 begin
@@ -60,7 +62,9 @@ begin
         _values := array_append(_values, substr(_listing, next + 3, size));
         next := next + 2 + size;
     end loop;
-    delete from @.index_entries where hash = _hash and owner = _owner and id + 0 = _id and place <> all (_places);
+    if _listing <> '\x0001010000' then
+        delete from @.index_entries where hash = _hash and owner = _owner and id + 0 = _id and place <> all (_places);
+    end if;
     for n in 1 .. cardinality(_places) loop
         _place := _places[n]; _value := _values[n];
         insert into @.index_entries as e values (_hash, _id, _owner, _place, _value)

@@ -82,7 +82,7 @@ impl Index {
         let (name, doc) = (self.name(), format!("The index `{}` of the state `{state}`.", self.name()));
         let text =
             format!("{} {}", keys.to_token_stream(), show.to_token_stream()).replace(char::is_whitespace, "");
-        let code = millet_core::hash::type_id(&text);
+        let code = xxhash_rust::xxh3::xxh3_64(text.as_bytes());
         quote! {
             #[doc = #doc]
             #visibility const #constant: #root::rt::indexes::Index<#service, #key, #shown> = #root::rt::indexes::Index::new(

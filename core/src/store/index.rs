@@ -71,7 +71,8 @@ pub struct EntryRange {
     pub limit: usize,
 }
 
-/// A page of an index. A store reads the phase first, then the marks, and then the entries.
+/// A page of an index. A store reads it at one instant. Or it reads the phase, the marks and the entries in this order,
+/// and keeps the old entries of a source that it marks.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct EntryPage {

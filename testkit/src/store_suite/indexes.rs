@@ -75,11 +75,15 @@ fn all() -> EntryRange {
 async fn shown(s: &impl StateStore, range: EntryRange) -> String {
     let page = IndexStore(s).read(range).await.expect("readable");
     let owner = |owner: &[u8]| format!("{}{}", owner[8], String::from_utf8_lossy(&owner[9..]));
-    let entries = page.entries.items.iter().map(|(position, value)| {
-        let end = position[1..].iter().position(|byte| *byte == 0).expect("the key ends") + 1;
-        assert!(value.len() == 600 && value.starts_with(&position[1..end]), "the value of {position:?}");
-        format!("{}:{}", String::from_utf8_lossy(&position[1..end]), owner(&position[end + 1..]))
-    });
+    // A store may keep the old entries of a marked source.
+    let is_marked =
+        |position: &Bytes| page.marks.iter().any(|mark| mark[0] == MARK && position.ends_with(&mark[1..]));
+    let entries =
+        page.entries.items.iter().filter(|(position, _)| !is_marked(position)).map(|(position, value)| {
+            let end = position[1..].iter().position(|byte| *byte == 0).expect("the key ends") + 1;
+            assert!(value.len() == 600 && value.starts_with(&position[1..end]), "the value of {position:?}");
+            format!("{}:{}", String::from_utf8_lossy(&position[1..end]), owner(&position[end + 1..]))
+        });
     let marks = page
         .marks
         .iter()
