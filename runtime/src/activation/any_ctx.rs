@@ -12,7 +12,7 @@ use std::{
 };
 
 use millet_commit::{Cause, Try, rules::fault::Fault};
-use millet_core::{Chain, ErrorKind, Frame, PlatformError};
+use millet_core::{BootTime, Chain, ErrorKind, Frame, PlatformError, RequestId};
 use parking_lot::Mutex;
 
 use super::{Activation, Lease};
@@ -112,6 +112,7 @@ impl AnyCtx {
         self.notes.fetch_and(!(note as u8), Ordering::Relaxed);
     }
 
+    #[inline]
     pub(crate) fn has(&self, note: Note) -> bool {
         self.notes.load(Ordering::Relaxed) & note as u8 != 0
     }
@@ -180,7 +181,16 @@ impl AnyCtx {
 
     /// What the turn's calls inherit.
     pub(crate) fn origin(&self) -> Arc<Origin> {
-        self.origin.lock().get_or_insert_with(|| self.new_origin()).clone()
+        let first = || {
+            self.note(Note::HasOrigin);
+            self.new_origin()
+        };
+        self.origin.lock().get_or_insert_with(first).clone()
+    }
+
+    /// What the calls of a later answer's wait inherit. It does not hold this turn's own origin, which would then escape.
+    pub(crate) fn origin_for_wait(&self, deadline: BootTime, request: RequestId) -> Arc<Origin> {
+        self.new_origin().into_wait(deadline, request)
     }
 
     /// Lets kept references find this turn, for one poll of it.
@@ -222,7 +232,6 @@ impl AnyCtx {
     }
 
     fn new_origin(&self) -> Arc<Origin> {
-        self.note(Note::HasOrigin);
         let grain = self.act.id();
         let frame = Frame { grain: grain.clone(), shared: self.shared };
         let chain = match self.header.trail.chain() {

@@ -112,8 +112,6 @@ pub(crate) struct Cold {
     /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
     pub(crate) returned: Batch,
     pub(crate) reader_wake: Option<Waker>,
-    /// Wakes a run whose turn waits, so that it can stop that turn.
-    pub(super) turn_wake: Option<Waker>,
     pub(crate) work: HashMap<u32, Spawned>,
     pub(super) draining: Option<Box<Draining>>,
     pub(crate) timers: TimerTable<Timer>,
@@ -181,7 +179,6 @@ impl Cold {
             system: VecDeque::new(),
             returned: Batch::new(),
             reader_wake: None,
-            turn_wake: None,
             work: HashMap::new(),
             draining: None,
             timers: TimerTable::after(timers_set),

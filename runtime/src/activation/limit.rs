@@ -58,18 +58,21 @@ pub(crate) fn note_destructor_panic(panic: &(dyn std::any::Any + Send)) {
 }
 
 impl Activation {
-    /// Whether the code that waits now is to stop, and why. `since_ms` gets the time, and says since when the code waits.
-    pub(crate) fn why_to_stop(
-        self: &Arc<Self>,
-        waker: &Waker,
-        since_ms: impl FnOnce(u32) -> u32,
-    ) -> Option<String> {
+    /// Keeps the waker of code that waits now. True if a force or a limit may stop that code: then ask
+    /// [`why_to_stop`](Self::why_to_stop).
+    #[inline]
+    pub(crate) fn note_waiting(&self, waker: &Waker) -> bool {
         // The first poll of a run is often on its caller's stack. The run's own task polls it again.
         if waker.will_wake(Waker::noop()) {
-            return None;
+            return false;
         }
-        self.inner.lock().cold().turn_wake = Some(waker.clone());
+        self.inner.lock().turn_wake = Some(waker.clone());
         // Not before the waker is there: a force in between would wake nobody.
+        self.flags.has(Flag::Forced) || self.host.turn_limit.is_some()
+    }
+
+    /// Whether the code that waits now is to stop, and why. `since_ms` gets the time, and says since when the code waits.
+    pub(crate) fn why_to_stop(self: &Arc<Self>, since_ms: impl FnOnce(u32) -> u32) -> Option<String> {
         if self.flags.has(Flag::Forced) {
             self.flags.set(Flag::Excused);
             return Some("stopped by an operator".into());
@@ -96,7 +99,7 @@ impl Activation {
     }
 
     pub(super) fn wake_turn(&self) {
-        let waker = self.inner.lock().cold.as_mut().and_then(|cold| cold.turn_wake.take());
+        let waker = self.inner.lock().turn_wake.take();
         waker.into_iter().for_each(Waker::wake);
     }
 }
@@ -105,6 +108,11 @@ impl AnyCtx {
     /// The code of this exclusive turn waits. True if the turn stops here.
     #[inline(never)]
     pub(crate) fn stops(&self, waker: &Waker, name: &'static str) -> bool {
+        !self.has(Note::Storing) && self.act.note_waiting(waker) && self.stops_if_due(name)
+    }
+
+    #[inline(never)]
+    fn stops_if_due(&self, name: &'static str) -> bool {
         let since_ms = |now_ms| {
             if !self.has(Note::Waited) {
                 self.note(Note::Waited);
@@ -112,10 +120,7 @@ impl AnyCtx {
             }
             self.waits_since.load(Ordering::Relaxed)
         };
-        if self.has(Note::Storing) {
-            return false;
-        }
-        let Some(why) = self.act.why_to_stop(waker, since_ms) else { return false };
+        let Some(why) = self.act.why_to_stop(since_ms) else { return false };
         self.note(Note::Stopped);
         self.excuse_stored_work();
         self.release_references(true);

@@ -150,6 +150,8 @@ pub(crate) struct Inner {
     /// How many timers had been set when `cold` was last dropped. Keeps an old handle from matching a new timer.
     timers_set: u32,
     pub(crate) cold: Option<Box<Cold>>,
+    /// Wakes a run whose turn waits, so that it can stop that turn. In `cold`, it would cost most such turns an allocation.
+    turn_wake: Option<Waker>,
 }
 
 impl Activation {
@@ -170,6 +172,7 @@ impl Activation {
                 is_watched: false,
                 timers_set: 0,
                 cold: None,
+                turn_wake: None,
             }),
         }
     }
@@ -290,7 +293,7 @@ impl Inner {
             self.timers_set = cold.timers.inserted();
         }
         if let Some(cold) = self.cold.as_mut() {
-            (cold.queue, cold.returned, cold.turn_wake) = Default::default();
+            (cold.queue, cold.returned) = Default::default();
         }
         waker
     }
@@ -312,4 +315,15 @@ impl Inner {
 fn out_of_order(illegal: Illegal) {
     debug_assert!(false, "{illegal}");
     tracing::error!(%illegal, "activation phase");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With the counts of its `Arc`, it fills a block of mimalloc. The next size would add 32 bytes to every idle grain.
+    #[test]
+    fn an_activation_fits_into_160_bytes() {
+        assert!(2 * size_of::<usize>() + size_of::<Activation>() <= 160);
+    }
 }

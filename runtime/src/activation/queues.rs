@@ -184,6 +184,7 @@ impl Activation {
     #[inline(always)]
     fn put_back(mut inner: MutexGuard<'_, Inner>, grain: Box<dyn AnyGrain>) {
         let old_waker = if inner.cold.is_some() { inner.shrink() } else { None };
+        inner.turn_wake = None;
         // The run had the grain, so the place is empty. An assignment would call its drop code.
         let empty = inner.grain.replace(grain);
         debug_assert!(empty.is_none(), "an activation has one grain");

@@ -93,6 +93,11 @@ impl Sender {
         drop(state);
         wake(waker);
     }
+
+    /// Sends nothing, because nobody listens any more.
+    pub(super) fn dismiss(mut self) {
+        self.0 = None;
+    }
 }
 
 impl Drop for Sender {

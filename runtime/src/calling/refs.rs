@@ -164,7 +164,8 @@ const fn local_sender<M: HostedMethod>(bounce: Option<fn(Box<Message>, PlatformE
 }
 
 fn encode_args<M: HostedMethod>(msg: &mut AnyValue) -> Result<Bytes, ErrorKind> {
-    let Ok((args, _reply)) = M::from_msg(take(msg)) else { wrong_type() };
+    let Ok((args, reply)) = M::from_msg(take(msg)) else { wrong_type() };
+    reply.any.dismiss();
     M::encode_args(&args)
 }
 

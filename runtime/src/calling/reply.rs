@@ -170,6 +170,13 @@ impl AnyReply {
         matches!(self.0, ReplyTo::Nobody)
     }
 
+    /// Drops the reply of a message that leaves in wire form. Its caller gets the answer from the directory.
+    pub(super) fn dismiss(self) {
+        if let ReplyTo::Caller(to) = self.into_inner() {
+            to.dismiss();
+        }
+    }
+
     pub(super) fn give_back(self, message: Box<Message>, error: PlatformError) {
         match self.into_inner() {
             ReplyTo::Caller(mut to) => to.send(Answer::Back(message)),

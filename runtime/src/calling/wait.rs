@@ -62,9 +62,6 @@ pub(crate) async fn hear<C: Channel>(
     (pushed, deadline): (BootTime, BootTime),
     blocker: impl FnOnce() -> Option<Blocker>,
 ) -> Result<C::Answer, ErrorKind> {
-    if let Some(answer) = from.try_hear() {
-        return answer;
-    }
     loop {
         let now = deps.clock.boottime();
         if now >= deadline {

@@ -111,7 +111,7 @@ impl AnyCtx {
         };
         let (limit, request) = (host.options.max_deadline, self.header.request.0);
         let origin =
-            self.origin().for_wait(host.deps.clock.boottime().after(limit), RequestId(request ^ WAIT_ID));
+            self.origin_for_wait(host.deps.clock.boottime().after(limit), RequestId(request ^ WAIT_ID));
         // The wait may begin on another thread before this turn has returned. Its references must not be this turn's then.
         self.release_references(true);
         let wait = Box::new(Wait {

@@ -91,8 +91,9 @@ pub(super) async fn turns(ctx: AnyCtx, mut g: Box<dyn AnyGrain>, batch: Batch, l
             }
             Due::Shared(message) => {
                 let has_panicked = {
+                    let name = message.info.name;
                     let lead = pin!(read_turn(act, &*g, message));
-                    watching_mailbox(act, pin!(readers(act, &*g, lead, batch)), || ()).await
+                    watching_mailbox(act, pin!(readers(act, &*g, lead, name, Some(batch))), || ()).await
                 };
                 if let Some(end) = ended(act, has_panicked) {
                     break end;

@@ -22,62 +22,67 @@ const OPEN_READERS: usize = 1024;
 /// How many shared turns may join in one poll before the run yields.
 const BUDGET: usize = limits::TURN_BUDGET as usize;
 
-/// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked or was stopped. The first, `lead`, is polled
-/// in place, because most end without waiting and then none can join. `batch` is the run's current batch.
+/// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked or was stopped. The first, `lead`,
+/// is polled in place, because most end without waiting and then none can join. `name` is its method, and `batch` has the
+/// messages behind it that the run has taken.
 pub(crate) async fn readers(
     act: &Arc<Activation>,
     g: &dyn AnyGrain,
     mut lead: Pin<&mut (impl Future<Output = Read> + Send)>,
-    batch: &mut Batch,
+    name: &'static str,
+    batch: Option<&mut Batch>,
 ) -> bool {
     let mut panicked = match poll_fn(|cx| Poll::Ready(lead.as_mut().poll(cx))).await {
         Poll::Ready(ended) => return ended.panicked,
         Poll::Pending => false,
     };
-    act.return_to_mailbox(batch);
+    if let Some(batch) = batch {
+        act.return_to_mailbox(batch);
+    }
     act.note_readers();
-    let mut leads = true;
-    let (mut open, mut begun) = (FuturesUnordered::new(), Begun::default());
     let now_ms = || act.host.deps.ms(act.host.deps.clock.boottime());
-    let lead_number = begun.add(act.does(), now_ms());
+    let mut begun = Begun { lead: Some((name, now_ms())), ..Begun::default() };
+    // Even an empty set allocates, and most leads stay alone.
+    let mut others = None::<FuturesUnordered<_>>;
     poll_fn(|cx| {
         let mut joined = 0;
-        if leads && let Poll::Ready(ended) = lead.as_mut().poll(cx) {
-            leads = false;
-            begun.open.remove(&lead_number);
+        if begun.lead.is_some()
+            && let Poll::Ready(ended) = lead.as_mut().poll(cx)
+        {
+            begun.lead = None;
             panicked |= ended.panicked;
-            if ended.wakes_a_lane && !open.is_empty() {
+            if ended.wakes_a_lane && begun.open() > 0 {
                 // Let the connection task send the reply first, as between exclusive turns.
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
         }
         loop {
-            match open.poll_next_unpin(cx) {
+            match others.as_mut().map_or(Poll::Ready(None), |others| others.poll_next_unpin(cx)) {
                 Poll::Ready(Some((Read { panicked: also, wakes_a_lane }, number))) => {
-                    begun.open.remove(&number);
+                    begun.others.remove(&number);
                     panicked |= also;
-                    if wakes_a_lane && (leads || !open.is_empty()) {
+                    if wakes_a_lane && begun.open() > 0 {
                         cx.waker().wake_by_ref();
                         return Poll::Pending;
                     }
                 }
-                Poll::Ready(None) if !leads => return Poll::Ready(()),
+                Poll::Ready(None) if begun.lead.is_none() => return Poll::Ready(()),
                 Poll::Ready(None) | Poll::Pending => {
                     if begun.stops(act, cx.waker()) {
                         panicked = true;
                         return Poll::Ready(());
                     }
-                    let room = OPEN_READERS.saturating_sub(open.len() + usize::from(leads));
+                    let room = OPEN_READERS.saturating_sub(begun.open());
                     let joining = join(act, room, !panicked && begun.admits_more(act), cx.waker());
                     if joining.is_empty() {
                         return Poll::Pending;
                     }
                     joined += joining.len();
-                    let since_ms = now_ms();
+                    let (since_ms, others) = (now_ms(), others.get_or_insert_default());
                     for message in joining {
                         let number = begun.add(message.info.name, since_ms);
-                        open.push(read_turn(act, g, message).map(move |read| (read, number)));
+                        others.push(read_turn(act, g, message).map(move |read| (read, number)));
                     }
                     if joined >= BUDGET {
                         // Yield, so that earlier turns and this thread's other tasks are polled.
@@ -93,21 +98,36 @@ pub(crate) async fn readers(
     panicked
 }
 
-/// The shared turns that have begun, by their numbers.
+/// The method of a shared turn, and its start in milliseconds.
+type Reader = (&'static str, u32);
+
+/// The shared turns that have begun and not ended.
 #[derive(Default)]
 struct Begun {
-    /// Method and start of those that have not ended.
-    open: BTreeMap<u64, (&'static str, u32)>,
+    /// It has the number 0.
+    lead: Option<Reader>,
+    /// Those that have joined it, by their numbers.
+    others: BTreeMap<u64, Reader>,
+    /// How many have joined.
     count: u64,
-    /// How many had begun when system work began to wait.
+    /// How many had joined when system work began to wait.
     before_system_work: Option<u64>,
 }
 
 impl Begun {
     fn add(&mut self, method: &'static str, since_ms: u32) -> u64 {
         self.count += 1;
-        self.open.insert(self.count, (method, since_ms));
+        self.others.insert(self.count, (method, since_ms));
         self.count
+    }
+
+    fn open(&self) -> usize {
+        usize::from(self.lead.is_some()) + self.others.len()
+    }
+
+    fn oldest(&self) -> Option<(u64, Reader)> {
+        let first_other = || self.others.first_key_value().map(|(number, reader)| (*number, *reader));
+        self.lead.map(|lead| (0, lead)).or_else(first_other)
     }
 
     /// Whether new turns may join. They pass a timer only while a turn runs that the timer must wait for anyway. So it
@@ -117,13 +137,14 @@ impl Begun {
             return true;
         }
         let last = *self.before_system_work.get_or_insert(self.count);
-        self.open.first_key_value().is_some_and(|(oldest, _)| *oldest <= last) && act.may_readers_pass()
+        self.oldest().is_some_and(|(oldest, _)| oldest <= last) && act.may_readers_pass()
     }
 
     /// Whether all stop, because the oldest is at its limit (W12). The activation would end after them anyway.
     fn stops(&self, act: &Arc<Activation>, waker: &Waker) -> bool {
-        let Some((_, &(method, since_ms))) = self.open.first_key_value() else { return false };
-        act.why_to_stop(waker, |_| since_ms).inspect(|why| act.note_stopped(method, why)).is_some()
+        let Some((_, (method, since_ms))) = self.oldest() else { return false };
+        act.note_waiting(waker)
+            && act.why_to_stop(|_| since_ms).inspect(|why| act.note_stopped(method, why)).is_some()
     }
 }
 

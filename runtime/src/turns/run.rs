@@ -257,6 +257,8 @@ fn first_turn(
     let around = Around::begin(&act, &mut message.header, info.name);
     let ctx = AnyCtx::new(act, message.header.take(), info.shared);
     if !info.shared && around.is_none() && turn_outlives_caller() {
+        // It owns nothing, and its drop code would be a call.
+        std::mem::forget(around);
         return g.run_alone(ctx, &mut message, now);
     }
     let message = message.into_box();
@@ -264,7 +266,7 @@ fn first_turn(
         let act = ctx.activation();
         let has_panicked = if info.shared {
             let lead = pin!(shared_turn(&ctx, &*g, message, around, info.name));
-            watching_mailbox(act, pin!(readers(act, &*g, lead, &mut Batch::new())), || ()).await
+            watching_mailbox(act, pin!(readers(act, &*g, lead, info.name, None)), || ()).await
         } else {
             let around = around; // It ends with this turn, not with the run.
             let mut method = write(&ctx, &mut *g, message);

@@ -109,8 +109,8 @@ impl Schedule {
     #[inline]
     pub(super) fn started(&mut self, method: &'static str, now: BootTime, is_tell: bool, wakes_lane: bool) {
         self.is_streaming = is_tell && self.last_turn.is_some();
-        [self.tells, self.streak] =
-            [self.tells, self.streak].map(|n| if is_tell { n.wrapping_add(1) } else { 0 });
+        (self.tells, self.streak) =
+            if is_tell { (self.tells.wrapping_add(1), self.streak.wrapping_add(1)) } else { (0, 0) };
         let was_short = self.last_turn.is_some_and(|(_, began)| began < now && now < began.after(SHORT));
         self.budget += u32::from(was_short && !self.streak.is_multiple_of(SHORT_TELLS));
         self.has_reply_to_send = wakes_lane;

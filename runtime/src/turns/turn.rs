@@ -133,9 +133,15 @@ impl Future for ExclusiveTurn<'_> {
             }
         };
         match polled {
-            Poll::Ready(ended) => {
+            // It has an arm of its own, or every turn would copy the place of a panic.
+            Poll::Ready(Ok(())) => {
                 ctx.release_references(true);
-                Poll::Ready(has_panicked(ctx, ended, self.name))
+                Poll::Ready(false)
+            }
+            Poll::Ready(Err(panic)) => {
+                ctx.release_references(true);
+                note_panic(ctx, panic, self.name);
+                Poll::Ready(true)
             }
             Poll::Pending if ctx.stops(cx.waker(), self.name) => Poll::Ready(true),
             Poll::Pending => Poll::Pending,
@@ -186,7 +192,8 @@ pub(super) fn may_run(act: &Activation, message: &Message, now: BootTime) -> boo
     act.flags.is_empty()
         && act.host.hooks.is_none()
         && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
-        && act.commits_before(Some(message.info.id)).is_none()
+        // Without `map`, even `None` would call its drop code.
+        && act.commits_before(Some(message.info.id)).map(drop).is_none()
 }
 
 /// Answers a message that failed the entry check. Returns the message instead if the activation has ended.

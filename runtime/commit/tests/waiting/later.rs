@@ -85,6 +85,15 @@ async fn w2_the_calls_of_a_wait_have_its_context_and_may_call_back() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reference_that_a_wait_has_detached_follows_later_turns() {
+    let cluster = start(1, GrainOptions::default()).await;
+    let of_tenant =
+        |name: &str| AgentRef::from((*cluster.get::<Agent>(1)).clone().with_context("tenant", name));
+    of_tenant("x").keep(2).await.unwrap();
+    assert_eq!(of_tenant("y").context_at_kept().await, Ok(vec![("tenant".to_owned(), "y".to_owned())]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_wait_and_the_second_turn_give_their_calls_ids_of_their_own() {
     let cluster = start(1, GrainOptions::default()).await;
     assert_eq!(cluster.get::<Agent>(1).count_thrice(2).await, Ok(3));

@@ -104,6 +104,7 @@ pub struct Agent {
     counts: Persistent<(u32, u32)>,
     stop: Option<oneshot::Sender<()>>,
     ticks: AtomicU32,
+    kept: Option<AgentRef>,
 }
 
 impl Agent {
@@ -175,6 +176,17 @@ impl Agent {
         let Some(next) = path.pop() else { return Later::ready(Ok(ctx.context().to_vec())) };
         let next = ctx.get::<Agent>(next);
         ctx.later(async move { next.hop(path).await }, |_, _, seen| seen)
+    }
+
+    /// Keeps a reference that its wait has detached.
+    async fn keep(&mut self, ctx: &Ctx<Self>, other: u64) -> Later<()> {
+        let other = ctx.get::<Agent>(other);
+        let wait = async move { AgentRef::from((*other).clone().detached()) };
+        ctx.later(wait, |agent, _, kept| agent.kept = Some(kept))
+    }
+
+    async fn context_at_kept(&mut self) -> CallResult<Vec<(String, String)>> {
+        self.kept.as_ref().expect("it keeps one").hop(Vec::new()).await
     }
 
     /// Counts at another grain in both turns and in the wait.

@@ -6,7 +6,9 @@ use std::{
 };
 
 use millet_codec::json::named::skipped;
-use millet_core::{BootTime, BoxFuture, CallError, MethodInfo, Outcome, PlatformError, marks::Marks};
+use millet_core::{
+    BootTime, BoxFuture, CallError, MethodInfo, Outcome, PlatformError, marks::Marks, outcomes::CallOutcomes,
+};
 
 use super::{AnyRef, Target};
 use crate::calling::{
@@ -132,18 +134,18 @@ impl AnyRef {
     #[inline(never)]
     fn other_result<T, E>(&self, method: &MethodTable<T, E>, ended: Ended) -> Result<T, CallError<E>> {
         let info = &method.facts.info;
-        self.count(&ended);
         let error = match ended {
             Ended::Value => unreachable!("`result` takes a value"),
             Ended::Encoded(outcome) => {
+                self.count(&outcome);
                 let report = |fields| self.note_skipped(info, fields);
                 match skipped::during(|| (method.decode_result)(outcome), report) {
                     Ok(value) => return Ok(value),
                     Err(error) => error,
                 }
             }
-            Ended::Failed(error) => CallError::Platform(error),
-            Ended::Refused(error) => return Err(CallError::Platform(error)),
+            Ended::Failed(error) => CallError::Platform(self.counted(error)),
+            Ended::Refused(error) => return Err(CallError::Platform(self.counted(error))),
         };
         Err(match error {
             CallError::App(error) => {
@@ -155,14 +157,18 @@ impl AnyRef {
     }
 
     #[inline(never)]
-    fn count(&self, ended: &Ended) {
-        let (outcomes, ty) =
-            (&self.binding.deps.counters.outcomes[crate::stripe::stripe()], self.binding.service.name);
-        match ended {
-            Ended::Value => {}
-            Ended::Encoded(outcome) => outcomes.note(ty, outcome),
-            Ended::Failed(error) | Ended::Refused(error) => outcomes.note_failure(ty, error.kind()),
-        }
+    fn count(&self, outcome: &Outcome) {
+        self.outcomes().note(self.binding.service.name, outcome);
+    }
+
+    #[cold]
+    fn counted(&self, error: PlatformError) -> PlatformError {
+        self.outcomes().note_failure(self.binding.service.name, error.kind());
+        error
+    }
+
+    fn outcomes(&self) -> &CallOutcomes {
+        &self.binding.deps.counters.outcomes[crate::stripe::stripe()]
     }
 
     /// Counts a result with fields that this build does not know (G12).

@@ -168,11 +168,16 @@ impl Origin {
         let trail = Trail::new(Chain(None), now.trail.context().cloned());
         let mut detached = now.detached_with(trail, BootTime::NEVER, request);
         detached.escape.detached_in = running_code().filter(|_| !now.is_in_own_work());
+        // A wait's origin escapes only now, so that a wait without references costs other turns nothing.
+        if now.turn().escape.has_turn_ended.load(Ordering::Acquire) {
+            now.turn().note_escape(true);
+        }
         Arc::new(detached)
     }
 
     /// The origin of all calls that the wait of a later answer makes. It has this turn's context, and no chain (W2).
-    pub(crate) fn for_wait(self: &Arc<Self>, deadline: BootTime, request: RequestId) -> Arc<Self> {
+    pub(crate) fn into_wait(self: Arc<Self>, deadline: BootTime, request: RequestId) -> Arc<Self> {
+        self.escape.has_turn_ended.store(true, Ordering::Release);
         Arc::new(self.detached_with(
             Trail::new(Chain(None), self.trail.context().cloned()),
             deadline,
