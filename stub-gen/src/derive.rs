@@ -123,6 +123,9 @@ fn read_indexes(field: &Field, source: &Source, earlier: &[Index]) -> syn::Resul
             Source::State(state) if state.is_secret => {
                 "an index would show this secret state; index another state"
             }
+            Source::State(state) if state.is_saved_later && index.is_unique => {
+                "a state with a unique index must be write-through"
+            }
             Source::State(state) if state.store() != "default" => {
                 "an indexed state must be in the store \"default\""
             }
@@ -259,6 +262,8 @@ struct State {
     store: Option<LitStr>,
     formerly: Option<LitStr>,
     is_secret: bool,
+    /// It is write-behind or manual.
+    is_saved_later: bool,
     /// Calls of the field's own methods, such as `.secret()`.
     calls: TokenStream,
 }
@@ -268,8 +273,14 @@ impl Parse for State {
         let name = input
             .parse::<LitStr>()
             .map_err(|e| Error::new(e.span(), "begin with the stored name: #[state(\"name\")]"))?;
-        let mut state =
-            Self { name, store: None, formerly: None, is_secret: false, calls: TokenStream::new() };
+        let mut state = Self {
+            name,
+            store: None,
+            formerly: None,
+            is_secret: false,
+            is_saved_later: false,
+            calls: TokenStream::new(),
+        };
         while !input.is_empty() {
             input.parse::<Token![,]>()?;
             if input.is_empty() {
@@ -277,6 +288,7 @@ impl Parse for State {
             }
             let word: Ident = input.parse()?;
             state.is_secret |= word == "secret";
+            state.is_saved_later |= word == "write_behind" || word == "manual";
             if word == "store" {
                 set(&mut state.store, input)?;
             } else if word == "formerly" {
@@ -343,6 +355,7 @@ mod tests {
             (r#"struct G(#[state("a")] #[index(A: u8 = f)] #[index(a: u8 = f)] P);"#, "is in use"),
             (r#"struct G(#[state("a")] #[index(a = f)] P);"#, "write #[index(BY_TOTAL"),
             (r#"struct G(#[state("a")] #[index(A: u8 = f, unique, unique)] P);"#, "given twice"),
+            (r#"struct G(#[state("a", manual)] #[index(A: u8 = f, unique)] P);"#, "write-through"),
             ("struct G(#[index(A: u8 = f)] P);", "a field that has #[state"),
             ("#[grain(options = a, options = b)] struct G;", "given twice"),
         ] {

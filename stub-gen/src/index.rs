@@ -23,7 +23,7 @@ pub(crate) struct Index {
     shown: Type,
     show: Expr,
     version: u32,
-    is_unique: bool,
+    pub(crate) is_unique: bool,
 }
 
 impl Parse for Index {

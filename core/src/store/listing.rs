@@ -200,7 +200,7 @@ mod tests {
         let (same, listed) = (Bytes::from(ID.0.to_be_bytes().to_vec()), record(ID, b"k"));
         assert_eq!(own(Some(b"1"), &[]), [MARKED]);
         assert_eq!(own(Some(b"1"), &[(RECORD, record(IndexId(8), b"k"))]), [MARKED]);
-        assert_eq!(own(Some(b"1"), &[(SAME, same.clone())]), [Bytes::new(); 0]);
+        assert!(own(Some(b"1"), &[(SAME, same.clone())]).is_empty());
         assert_eq!(own(Some(b"1"), &[(SAME, same), (RECORD, listed.clone())]), [listed.slice(12..)]);
         assert_eq!(own(None, &[]), [Bytes::new()]);
         assert_eq!(own(Some(&TableHeader::Void.encode()), &[(b"row", "1".into())]), [VOIDED, MARKED]);

@@ -1,11 +1,14 @@
 //! An activation's part in sends, transactions and shared commits. The package `millet-commit` has their rules.
 
-use std::{sync::Arc, task::Waker};
+use std::{any::TypeId, sync::Arc, task::Waker};
 
 use bytes::Bytes;
 use millet_commit::fields::Owner as _;
 use millet_commit::{
-    Active, CommitQueue, Commits, Neighbours, Node, Resident, Settings, fields::slots::Slot, history::Terms,
+    Active, CommitQueue, Commits, Neighbours, Node, Resident, Settings,
+    fields::slots::Slot,
+    history::Terms,
+    indexes::{Verdict, Wanted},
 };
 use millet_core::{
     BoxFuture, ErrorKind, MethodId,
@@ -13,8 +16,8 @@ use millet_core::{
     sabotage,
 };
 
-use super::{Activation, cold::System, flags::Flag, phase::Phase};
-use crate::EndReason;
+use super::{Activation, cold::System, flags::Flag, indexes::Reserver, phase::Phase};
+use crate::{EndReason, Grains};
 
 impl Activation {
     /// `None` unless it has used any of these, and after its end.
@@ -117,6 +120,13 @@ impl Resident for Activation {
     }
     fn slots(&self) -> Vec<Arc<Slot>> {
         self.host.slots.lock().iter().map(|(_, slot)| slot.clone()).collect()
+    }
+    fn reserve(&self, key: Wanted, is_wanted: bool) -> BoxFuture<'static, Verdict> {
+        let deps = &self.host.deps;
+        match deps.resources.get(&TypeId::of::<Reserver>()).and_then(|any| any.downcast_ref()) {
+            Some(Reserver(reserve)) => reserve(Grains(deps.clone()), key, is_wanted),
+            None => Box::pin(async { Verdict::Unknown("this node has no claims of unique keys".into()) }),
+        }
     }
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
         Some((self.host.method(id)?.name, self.host.grain.service.marks_of(id)))

@@ -1,9 +1,16 @@
 //! What a grain type declares of an index before any grain exists: for its keeper, and for the program's manifest.
 
-use millet_commit::fields::indexed::IndexName;
+use millet_commit::{
+    fields::indexed::IndexName,
+    indexes::{Verdict, Wanted},
+};
+use millet_core::BoxFuture;
 
 use super::layout::Layout;
-use crate::{RowKey, RowValue};
+use crate::{Grains, RowKey, RowValue};
+
+/// The resource by which an operator's write reserves a unique key, or with `false` ends that.
+pub struct Reserver(pub fn(Grains, Wanted, bool) -> BoxFuture<'static, Verdict>);
 
 /// One `#[index]`.
 #[derive(Clone, Copy)]

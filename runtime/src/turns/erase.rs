@@ -76,7 +76,10 @@ impl<G: Grain> AnyGrain for G {
         let place = Box::new_uninit();
         let future = Box::write(place, async move {
             let has_panicked = 'turn: {
-                #[expect(clippy::needless_late_init, reason = "declared first, it is dropped after the method")]
+                #[expect(
+                    clippy::needless_late_init,
+                    reason = "declared first, it is dropped after the method"
+                )]
                 let _guard;
                 let method = pin!(G::Service::write(&mut *self, Ctx::of(&ctx), msg));
                 if !PlainTurn::new(&ctx, method, name, None).await {

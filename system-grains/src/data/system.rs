@@ -26,8 +26,8 @@ pub(crate) const PARTITIONS: &str = "millet.Topic";
 /// Each system type, with its states that are not copied as they are.
 const TYPES: [(&str, &[(&str, Rule)]); 16] = [
     ("millet.Bans", &[]),
-    // The index says who has a key. The count only orders claims.
-    ("millet.Claims", &[("granted", Rule::Omit)]),
+    // The index says who has a key. These only order claims.
+    ("millet.Claims", &[("granted", Rule::Omit), ("reserved", Rule::Omit)]),
     (COUNTERS, &[]),
     ("millet.Job", &[]),
     // The epoch in the id of a push only makes it unique.

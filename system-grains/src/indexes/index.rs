@@ -5,9 +5,12 @@ use std::marker::PhantomData;
 use millet_core::{ErrorKind, PlatformError};
 use millet_runtime::{
     Ctx, Detached, Grain, Grains, Hosted, RowKey, RowValue, Runtime,
-    commit::fields::{
-        encode_key,
-        indexed::{Definition, IndexName, Indexable},
+    commit::{
+        fields::{
+            encode_key,
+            indexed::{Definition, IndexName, Indexable, KEY_BYTES},
+        },
+        indexes::{Verdict, Wanted},
     },
     indexes::{DeclaredIndex, transaction_of},
 };
@@ -23,6 +26,16 @@ pub struct Index<S, K, P = ()> {
     declared: DeclaredIndex,
     types: PhantomData<fn(S, K) -> P>,
 }
+
+/// What an index's function returns.
+#[diagnostic::on_unimplemented(
+    message = "an index's function must return zero or more keys of type `{K}`, not `{Self}`",
+    note = "return an array, an `Option` or a `Vec` of keys, as in `|order| [order.total]`"
+)]
+pub trait Keys<K>: IntoIterator<Item = K> + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<K, I: IntoIterator<Item = K> + 'static> Keys<K> for I {}
 
 /// What can query an index: a turn's `Ctx`, a `Node`, or its `Grains`.
 pub trait InCluster {
@@ -42,7 +55,7 @@ impl<S: Hosted, K: RowKey, P: RowValue> Index<S, K, P> {
     }
 
     #[doc(hidden)]
-    pub fn define<F: Indexable, I: IntoIterator<Item = K> + 'static>(
+    pub fn define<F: Indexable, I: Keys<K>>(
         self,
         keys: fn(&F::Value) -> I,
         show: fn(&F::Value) -> P,
@@ -61,7 +74,8 @@ impl<S: Hosted, K: RowKey, P: RowValue> Index<S, K, P> {
     /// release.
     ///
     /// # Errors
-    /// `BadArgument` outside of a transaction, and for an index that is not unique. Otherwise those of a query.
+    /// `BadArgument` outside of a transaction, and for an index that is not unique. `TooLarge` for a long key.
+    /// `Aborted`, with the reason, while a query would be refused.
     ///
     /// Cancel safety: as a call in a transaction.
     pub async fn claim<G: Grain<Service = S>>(self, ctx: &Ctx<G>, key: &K) -> Result<bool, PlatformError> {
@@ -71,12 +85,20 @@ impl<S: Hosted, K: RowKey, P: RowValue> Index<S, K, P> {
                 format!("claim a key of {} in a #[transaction], and declare the index `unique`", name.name);
             return Err(ErrorKind::BadArgument { why }.into());
         };
-        let claims = ctx.get::<ClaimsService>(unique::key_of(name.id(), &key));
-        let is_granted = claims.claim(unique::Wanted::new(name, ctx.grain(), key.clone())).await?;
-        if is_granted {
-            transaction.note_claim((name.id(), key));
+        if key.len() > KEY_BYTES {
+            return Err(ErrorKind::TooLarge {
+                what: format!("a key of the index {}", name.name),
+                limit: KEY_BYTES,
+            }
+            .into());
         }
-        Ok(is_granted)
+        let wanted = Wanted::new(name, ctx.grain(), key.clone());
+        match ctx.get::<ClaimsService>(unique::bucket(&wanted)).claim(wanted).await? {
+            Verdict::Granted => transaction.note_claim((name.id(), key)),
+            Verdict::Taken(_) => return Ok(false),
+            Verdict::Unknown(why) => return Err(ErrorKind::Aborted { why }.into()),
+        }
+        Ok(true)
     }
 }
 

@@ -9,12 +9,15 @@ mod query;
 mod unique;
 
 pub use index::{InCluster, Index};
-use millet_runtime::RuntimeBuilder;
+use millet_runtime::{RuntimeBuilder, indexes::Reserver};
 pub use query::{Entry, Page, Query, StartsWith};
 
 /// Makes a node host the claims of unique keys, if one of its types has such an index.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
-    if builder.has_unique_index() { builder.grain::<unique::Claims>() } else { builder }
+    match builder.has_unique_index() {
+        true => builder.grain::<unique::Claims>().resource(Reserver(unique::reserve)),
+        false => builder,
+    }
 }
 
 /// What `#[derive(Grain)]` names.
@@ -25,5 +28,5 @@ pub mod generated {
         indexes::{DeclaredIndex, with_indexes},
     };
 
-    pub use super::Index;
+    pub use super::{Index, index::Keys};
 }

@@ -1,6 +1,9 @@
 //! A typed query and its pages. They only give types to `millet_commit::indexes`.
 
-use std::{marker::PhantomData, ops::RangeBounds};
+use std::{
+    marker::PhantomData,
+    ops::{Bound, RangeBounds},
+};
 
 use bytes::Bytes;
 use millet_core::{ErrorKind, GrainId, GrainType, PlatformError};
@@ -12,7 +15,9 @@ use millet_runtime::{
     },
 };
 
-/// Which entries of an index to read. It finds every change that was acknowledged before it began, or fails (G16). It reads
+/// Which entries of an index to read. Each choice of keys narrows the earlier ones.
+///
+/// It finds every change that was acknowledged before it began, or fails (G16). It reads
 /// what is stored, so it does not see the changes of the running turn, and is no part of a transaction.
 ///
 /// # Errors
@@ -81,10 +86,9 @@ impl<S: Hosted, K: RowKey, P: RowValue> Query<S, K, P> {
         self.only(encode_key(&first))
     }
 
-    /// Only the entries whose key is in this range. It replaces an earlier choice of keys.
+    /// Only the entries whose key is in this range.
     pub fn range(mut self, keys: impl RangeBounds<K>) -> Self {
-        let span = &mut self.any.span;
-        (span.from, span.to) = (keys.start_bound().map(encode_key), keys.end_bound().map(encode_key));
+        self.any.span.narrow(keys.start_bound().map(encode_key), keys.end_bound().map(encode_key));
         self
     }
 
@@ -123,7 +127,7 @@ impl<S: Hosted, K: RowKey, P: RowValue> Query<S, K, P> {
     }
 
     fn only(mut self, key: Bytes) -> Self {
-        self.any.span = Span { is_reverse: self.any.span.is_reverse, ..Span::of(key) };
+        self.any.span.narrow(Bound::Included(key.clone()), Bound::Included(key));
         self
     }
 }

@@ -37,6 +37,9 @@ async fn ranges_pages_and_counts(mut cluster: Cluster) {
         [0; 0]
     );
     assert_eq!(grains(tags.clone().starting_with("red".to_owned()).rev(), 1).await.unwrap(), [1, 3]);
+    let red = || tags.clone().starting_with("red".to_owned());
+    assert_eq!(grains(red().range(("red".to_owned(), 101)..), 9).await.unwrap(), [1], "filters narrow");
+    assert_eq!(grains(totals.clone().key(100).key(300), 9).await.unwrap(), [0; 0]);
     assert_eq!(grains(tags.clone().key((odd.into(), 100)), 9).await.unwrap(), [4]);
     assert_eq!((tags.clone().count(99).await.unwrap(), tags.count(2).await.unwrap()), (5, 2));
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    Envelope, ErrorKind, GrainId, MethodId,
+    BoxFuture, Envelope, ErrorKind, GrainId, MethodId,
     marks::{Fingerprint, Marks},
 };
 
@@ -13,6 +13,7 @@ use crate::{
     Node,
     fields::{Owner, slots::Slot},
     history::Terms,
+    indexes::{Verdict, Wanted},
 };
 
 /// An activation. Until it has lent its grain once, it may have no lease and no token.
@@ -31,6 +32,8 @@ pub trait Resident: Owner {
     fn history(&self) -> Option<Terms<'_>>;
     /// The states and tables that grains of its type have declared.
     fn slots(&self) -> Vec<Arc<Slot>>;
+    /// Reserves a unique key for an operator's write to its grain, or ends that reservation (K4).
+    fn reserve(&self, key: Wanted, is_wanted: bool) -> BoxFuture<'static, Verdict>;
     /// The name and marks of a method, if this build has it.
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)>;
     /// Whether a method that takes `&mut self` declares that it may run twice.

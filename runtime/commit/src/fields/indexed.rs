@@ -6,6 +6,8 @@
 
 use std::{
     any::Any,
+    collections::BTreeSet,
+    iter,
     sync::atomic::{AtomicBool, Ordering},
 };
 
@@ -171,8 +173,8 @@ impl Definition {
     }
 
     /// The keys that a record has in this index.
-    pub(crate) fn keys_in(&self, record: Option<&Bytes>) -> Vec<Bytes> {
-        let listing = record.and_then(|record| listing::listing_in(record, self.id)).unwrap_or_default();
+    pub(crate) fn keys_in(&self, record: &Bytes) -> Vec<Bytes> {
+        let listing = listing::listing_in(record, self.id).unwrap_or_default();
         listing::entries(&listing).map(|(head, _)| listing.slice_ref(&head[1..head.len() - 1])).collect()
     }
 }
@@ -299,7 +301,7 @@ impl Indexes {
         let record = self.record(value)?;
         let is_same = rare.stored.bytes.as_ref() == Some(&record);
         if !is_same {
-            self.check_claims(&record, || rare.stored.bytes.clone(), claims)?;
+            self.check_claims(iter::once(&record), || Vec::from_iter(rare.stored.bytes.clone()), claims)?;
         }
         rare.encoded = Record { bytes: Some(record.clone()), is_told };
         Ok(match is_same && rare.stored.is_told && !version.0.is_multiple_of(FULL_PERIOD) {
@@ -309,14 +311,17 @@ impl Indexes {
     }
 
     fn of_table(&self, table: &Rows, rows: &[RowChange], claims: &[Claim]) -> Result<Vec<RowChange>, String> {
+        // A key may move from one row to another.
+        let before = || {
+            let stored = table.before.iter().filter_map(|(key, json)| Some((key, json.as_ref()?)));
+            stored.filter_map(|(key, json)| self.stored_record(&table.slot, key, json).ok()?).collect()
+        };
         let mut brought = Vec::new();
         for (key, pair) in rows.iter().filter_map(|(key, _)| Some((key, table.get(key)?))) {
             check_row_key(&table.slot, key)?;
-            let record = self.record(pair)?;
-            let before = || self.stored_record(&table.slot, key, table.before.get(key)?.as_ref()?).ok()?;
-            self.check_claims(&record, before, claims)?;
-            brought.push((record_key(key), Some(record)));
+            brought.push((record_key(key), Some(self.record(pair)?)));
         }
+        self.check_claims(brought.iter().filter_map(|(_, record)| record.as_ref()), before, claims)?;
         Ok(brought)
     }
 
@@ -328,17 +333,17 @@ impl Indexes {
         Ok(record.into())
     }
 
-    /// Refuses a unique key that the source did not have `before`, unless the transaction has claimed it (K4).
-    fn check_claims(
+    /// Refuses a unique key in the new `records` that none had `before`, unless the transaction has claimed it (K4).
+    fn check_claims<'a>(
         &self,
-        record: &Bytes,
-        before: impl Fn() -> Option<Bytes>,
+        records: impl Iterator<Item = &'a Bytes> + Clone,
+        before: impl Fn() -> Vec<Bytes>,
         claims: &[Claim],
     ) -> Result<(), String> {
         for index in self.all.iter().filter(|index| index.name.is_unique) {
-            let had = index.keys_in(before().as_ref());
+            let had = BTreeSet::from_iter(before().iter().flat_map(|record| index.keys_in(record)));
             let is_new = |key: &Bytes| !had.contains(key) && !claims.contains(&(index.id, key.clone()));
-            if let Some(key) = index.keys_in(Some(record)).into_iter().find(is_new) {
+            if let Some(key) = records.clone().flat_map(|record| index.keys_in(record)).find(is_new) {
                 return Err(format!(
                     "the key {} of the unique index {} is not claimed; call `{}.claim(ctx, &key)` in the same #[transaction]",
                     beginning(&key::show(&key), 100),

@@ -29,6 +29,7 @@ mod position;
 mod query;
 
 pub use keeper::keep;
-pub(crate) use operator::with_entries;
+pub(crate) use operator::Entries;
+pub use operator::{Verdict, Wanted};
 pub use position::{Found, Span};
 pub use query::{FoundPage, Target};

@@ -56,26 +56,44 @@ impl Span {
         Self { from: Bound::Included(key.clone()), to: Bound::Included(key), is_reverse: false }
     }
 
+    /// Keeps only the entries that are also within these bounds.
+    pub fn narrow(&mut self, from: Bound<Bytes>, to: Bound<Bytes>) {
+        if start_of(&from) > start_of(&self.from) {
+            self.from = from;
+        }
+        if end_of(&to) < end_of(&self.to) {
+            self.to = to;
+        }
+    }
+
     /// The lowest position, and the one above the range.
     pub(super) fn positions(&self) -> Result<(Bytes, Bytes), ErrorKind> {
-        let at = |key: &Bytes, end: &[u8]| match key.len() <= KEY_BYTES {
-            true => Ok(Bytes::from([&[ENTRY], &key[..], end].concat())),
-            false => Err(ErrorKind::TooLarge {
-                what: format!("an index's key of {} bytes", key.len()),
-                limit: KEY_BYTES,
-            }),
-        };
-        let start = match &self.from {
-            Bound::Included(key) => at(key, &[])?,
-            Bound::Excluded(key) => at(key, &[PAST])?,
-            Bound::Unbounded => Bytes::from_static(&[ENTRY]),
-        };
-        let end = match &self.to {
-            Bound::Included(key) => at(key, &[PAST])?,
-            Bound::Excluded(key) => at(key, &[])?,
-            Bound::Unbounded => Bytes::from_static(&[MARK]),
-        };
-        Ok((start.clone(), end.max(start)))
+        for bound in [&self.from, &self.to] {
+            if let Bound::Included(key) | Bound::Excluded(key) = bound
+                && key.len() > KEY_BYTES
+            {
+                let what = format!("an index's key of {} bytes", key.len());
+                return Err(ErrorKind::TooLarge { what, limit: KEY_BYTES });
+            }
+        }
+        let start = start_of(&self.from);
+        Ok((start.clone(), end_of(&self.to).max(start)))
+    }
+}
+
+fn start_of(from: &Bound<Bytes>) -> Bytes {
+    match from {
+        Bound::Included(key) => [&[ENTRY], &key[..]].concat().into(),
+        Bound::Excluded(key) => [&[ENTRY], &key[..], &[PAST]].concat().into(),
+        Bound::Unbounded => Bytes::from_static(&[ENTRY]),
+    }
+}
+
+fn end_of(to: &Bound<Bytes>) -> Bytes {
+    match to {
+        Bound::Included(key) => start_of(&Bound::Excluded(key.clone())),
+        Bound::Excluded(key) => start_of(&Bound::Included(key.clone())),
+        Bound::Unbounded => Bytes::from_static(&[MARK]),
     }
 }
 

@@ -74,7 +74,7 @@ impl Target {
         let mut page = FoundPage::default();
         for _ in 0..READS {
             range.limit = limit - page.entries.len();
-            let last = self.take(self.read(node, &range).await?, &mut page.entries)?;
+            let last = self.take(self.read(node, &range, None).await?, &mut page.entries)?;
             page.next = last.as_deref().map(|last| cursors.encode(last));
             match last.filter(|_| page.entries.len() < limit) {
                 Some(last) => skip_past(&mut range, &last),
@@ -92,7 +92,7 @@ impl Target {
         loop {
             range.limit = usize::try_from(limit - count).unwrap_or(usize::MAX);
             let mut entries = Vec::new();
-            let last = self.take(self.read(node, &range).await?, &mut entries)?;
+            let last = self.take(self.read(node, &range, None).await?, &mut entries)?;
             count = limit.min(count + entries.len() as u64);
             let Some(last) = last.filter(|_| count < limit) else { return Ok(count) };
             skip_past(&mut range, &last);
@@ -101,16 +101,17 @@ impl Target {
 
     /// Another grain than `own` that has this key. Errors as [`page`](Self::page).
     ///
+    /// The marks of `own` do not matter, so a grain can mend itself. A void table counts, because an import may be filling it.
+    ///
     /// Cancel safety: only reads.
     pub async fn other_holder(&self, node: &Node, key: Bytes, own: &Key) -> Result<Option<Key>, ErrorKind> {
-        let (span, mut after) = (Span::of(key), None);
+        let mut range = self.range(&Span::of(key), MARKS)?;
         loop {
-            let page = self.page(node, &span, after.as_deref(), MARKS).await?;
-            let other = page.entries.into_iter().map(|found| found.grain).find(|grain| grain != own);
-            if other.is_some() || page.next.is_none() {
-                return Ok(other);
-            }
-            after = page.next;
+            let (page, mut entries) = (self.read(node, &range, Some(own)).await?, Vec::new());
+            let last = self.take(EntryPage { marks: Vec::new(), ..page }, &mut entries)?;
+            let other = entries.into_iter().map(|found| found.grain).find(|grain| grain != own);
+            let Some(last) = last.filter(|_| other.is_none()) else { return Ok(other) };
+            skip_past(&mut range, &last);
         }
     }
 
@@ -120,7 +121,7 @@ impl Target {
     }
 
     /// Appends the entries that count. Returns the last position, if further ones follow.
-    pub(super) fn take(&self, page: EntryPage, entries: &mut Vec<Found>) -> Result<Option<Bytes>, ErrorKind> {
+    fn take(&self, page: EntryPage, entries: &mut Vec<Found>) -> Result<Option<Bytes>, ErrorKind> {
         let void = page.marks.iter().filter(|mark| mark[0] != MARK);
         let void = Vec::from_iter(void.filter_map(|mark| Some(position::owner(&mark.slice(1..))?.0)));
         let last = page.entries.items.last().filter(|_| page.entries.has_more).map(|(last, _)| last.clone());
@@ -134,12 +135,24 @@ impl Target {
         Ok(last)
     }
 
-    /// A page of the index while it is exact.
-    async fn read(&self, node: &Node, range: &EntryRange) -> Result<EntryPage, ErrorKind> {
+    /// A page of the index while it is exact for all grains but `ignored`.
+    async fn read(
+        &self,
+        node: &Node,
+        range: &EntryRange,
+        ignored: Option<&Key>,
+    ) -> Result<EntryPage, ErrorKind> {
         let store = &**node.store().map_err(|what| ErrorKind::Unavailable { what })?;
         let (began, mut backoff) = (node.clock.boottime(), BACKOFF);
         loop {
-            let page = catch_store_panic(IndexStore(store).read(range.clone())).await;
+            let mut page = catch_store_panic(IndexStore(store).read(range.clone())).await;
+            // A full list of marks may hide those of other grains.
+            if let (Ok(page), Some(grain)) = (&mut page, ignored)
+                && page.marks.len() < MARKS
+            {
+                page.marks
+                    .retain(|mark| position::owner(&mark.slice(1..)).is_none_or(|(own, _)| own != *grain));
+            }
             sabotage!(G16, return page.map_err(|error| self.refusal(&error.to_string())));
             let (why, may_pass) = match page {
                 Ok(page) if is_exact(&page) => return Ok(page),
@@ -193,14 +206,14 @@ impl Target {
 }
 
 /// Whether a page has all that was acknowledged before it was read, and names every void table.
-pub(super) fn is_exact(page: &EntryPage) -> bool {
+fn is_exact(page: &EntryPage) -> bool {
     page.phase == Some(Phase::Ready)
         && page.marks.len() < MARKS
         && page.marks.iter().all(|mark| mark[0] != MARK)
 }
 
 /// Narrows a range to what follows `position` in its direction.
-pub(super) fn skip_past(range: &mut EntryRange, position: &Bytes) {
+fn skip_past(range: &mut EntryRange, position: &Bytes) {
     match range.is_reverse {
         true => range.end = position.clone(),
         false => range.start = [&position[..], &[0]].concat().into(),

@@ -16,7 +16,7 @@ use millet_core::{
 use crate::{
     Active,
     history::{Cause, Entry, entry::OTHERS, journal::next_versions, recorder::Recorder},
-    indexes,
+    indexes::Entries,
 };
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
@@ -85,7 +85,11 @@ impl Active {
 
 impl Recording {
     async fn record(&self, parts: Vec<Part>) -> Result<(), StoreError> {
-        let mut parts = indexes::with_entries(parts, &self.active.resident.slots()).await?;
+        let resident = &*self.active.resident;
+        Entries::of(parts, &resident.slots())?.store(resident, |parts| self.store_with_history(parts)).await
+    }
+
+    async fn store_with_history(&self, mut parts: Vec<Part>) -> Result<(), StoreError> {
         let Some(mut terms) = self.active.resident.history() else {
             return self.store.commit(Commit::new(parts)?).await;
         };
