@@ -140,9 +140,10 @@ create or replace function @.read_indexes(_stamp text, _type text) returns setof
 end $$;
 
 -- The page is one value: each position and each value, with four bytes of length in front. That costs less than rows do.
-create or replace function @.read_entries(
+-- It is a procedure because a call needs no plan.
+create or replace procedure @.read_entries(
     _stamp text, _id bigint, _start bytea, _end bytea, _is_reverse boolean, _limit bigint, _mark_limit bigint,
-    out _phase int, out _marks bytea[], out _page bytea
+    inout _phase int default null, inout _marks bytea[] default null, inout _page bytea default null
 ) language plpgsql as $$
 declare o @.owner; unused text; found_one record;
 begin

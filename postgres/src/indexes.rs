@@ -101,7 +101,7 @@ impl Link {
             &one_more(range.limit),
             &(MARKS as i64),
         ];
-        let row = only(self.pool.query("select * from @.read_entries(..)", &arguments).await?)?;
+        let row = only(self.pool.query("call @.read_entries(..)", &arguments).await?)?;
         let mut page = Bytes::from(column::<Option<Vec<u8>>>(&row, "_page")?.unwrap_or_default());
         let mut take = || {
             let bytes = page.try_get_u32().ok()? as usize;

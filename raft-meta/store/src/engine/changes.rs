@@ -94,6 +94,11 @@ impl Changes {
         Some(self.changed.get(key)?.as_deref().map(Bytes::copy_from_slice))
     }
 
+    /// Whether the key has a new value here.
+    pub(super) fn has_value(&self, key: &[u8]) -> bool {
+        self.changed.get(key).is_some_and(Option::is_some)
+    }
+
     fn row(&self, key: &[u8]) -> Put {
         (Bytes::copy_from_slice(key), self.get(key).expect("every key has a change"))
     }
@@ -114,8 +119,8 @@ impl Changes {
     }
 
     pub(super) fn forget(&mut self, written: &[Put]) {
-        for (key, value) in written {
-            if self.changed.remove(&key[..]).is_some() {
+        for (key, _) in written {
+            if let Some(value) = self.changed.remove(&key[..]) {
                 self.keys.remove(&key[..]);
                 self.bytes -= size(key, value.as_deref());
             }

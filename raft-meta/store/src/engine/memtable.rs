@@ -4,7 +4,7 @@
 //! There is no background thread: when the buffer is full, `apply` first writes some rows out. So a change waits for
 //! one step, and writers are slowed to the engine's pace.
 
-use std::{io, sync::Arc};
+use std::{io, slice, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -44,6 +44,19 @@ impl Memtable {
             rows.written = next.last().map(|(key, _)| key.clone()).unwrap_or_default();
         }
         Ok(())
+    }
+
+    /// The positions of the puts that remove a row which only the buffer has. Such a row can go without a trace. Otherwise
+    /// index entries and messages, which live briefly, would fill the buffer with removed keys.
+    fn unwritten_removals(&self, puts: &[Put]) -> io::Result<Vec<usize>> {
+        let mut positions = Vec::new();
+        for (at, (key, value)) in puts.iter().enumerate() {
+            let is_buffered = value.is_none() && self.rows.read().has_value(key);
+            if is_buffered && self.below.get(key)?.is_none() {
+                positions.push(at);
+            }
+        }
+        Ok(positions)
     }
 
     /// Scans both layers. Many removed keys on the way are written out, so that the next scan need not pass them.
@@ -89,9 +102,14 @@ impl Engine for Memtable {
         if goes_past {
             self.below.apply(puts, None)?;
         }
+        let puts = if goes_past { &[] } else { puts };
+        let mut unwritten = self.unwritten_removals(puts)?.into_iter().peekable();
         let mut rows = self.rows.write();
-        if !goes_past {
-            puts.iter().for_each(|put| rows.put(put));
+        for (at, put) in puts.iter().enumerate() {
+            match unwritten.next_if_eq(&at) {
+                Some(_) => rows.forget(slice::from_ref(put)),
+                None => rows.put(put),
+            }
         }
         if let Some(mark) = mark {
             rows.mark = Some(Bytes::copy_from_slice(mark));

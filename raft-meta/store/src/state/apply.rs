@@ -11,6 +11,7 @@ use millet_core::{
     store::{Change, Commit, StoreError, Stored, Token, Version, Write},
 };
 use millet_proto::state::{Done, Op};
+use smallvec::SmallVec;
 
 use super::{
     command::StateResult,
@@ -195,7 +196,7 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
 
     /// Changes nothing before every part is checked (G8).
     fn commit(&mut self, commit: &Commit, terms: Terms<'_>) -> Result<(), Fault> {
-        let (mut stored, mut changed) = (Vec::new(), Vec::new());
+        let (mut stored, mut changed) = (SmallVec::<[_; 2]>::new(), SmallVec::<[_; 2]>::new());
         for part in commit.parts() {
             check_slot(part.write().slot)?;
             let (key, head) = self.admitted_head(part.write())?;

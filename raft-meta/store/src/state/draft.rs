@@ -101,7 +101,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Adds a commit. `heads` has one item for each part that changes its state.
-    pub fn commit(&mut self, commit: &Commit, heads: Vec<Before>) -> Result<(), Fault> {
+    pub fn commit(&mut self, commit: &Commit, heads: impl IntoIterator<Item = Before>) -> Result<(), Fault> {
         self.ledger.get_or_insert_default();
         for (to, budget) in commit.growing_budgets() {
             self.check_room(to, budget)?;

@@ -150,8 +150,12 @@ impl<'a> OpReader<'a> {
                 let value = value.map(|Slice(value)| self.entry.slice_ref(value));
                 Op::Write { grain, slot: slot.into(), shard, token, version, value }
             }
-            OpForm::Commit(parts) => {
-                let parts = parts.into_iter().map(|part| self.part(part)).collect::<Result<_, _>>()?;
+            OpForm::Commit(forms) => {
+                // `collect` would make room for four parts, and most commits have one.
+                let mut parts = Vec::with_capacity(forms.len());
+                for form in forms {
+                    parts.push(self.part(form)?);
+                }
                 Op::Commit(Commit::new(parts).map_err(|error| error.to_string())?)
             }
         })
