@@ -233,8 +233,9 @@ async fn k4_two_versions_of_an_index_share_their_claims() {
     cluster.add().await.unwrap();
     pass(Duration::from_secs(9)).await;
     cluster.slow_store(Duration::from_millis(20));
-    let tries =
-        join_all((0..16).map(async |key| cluster.get::<PlayerService>(key).rename("ada".into()).await)).await;
+    // A leased grain starts beside its first caller.
+    let player = |key: u64| cluster.node(key as usize % 2).get::<PlayerService>(key);
+    let tries = join_all((0..16).map(async |key| player(key).rename("ada".into()).await)).await;
     let hosts = join_all((0..16).map(|key| cluster.node_of::<PlayerService>(key))).await;
     assert!(hosts.contains(&Some(0)) && hosts.contains(&Some(1)), "{hosts:?}");
     assert_eq!(tries.iter().filter(|tried| tried.is_ok()).count(), 1, "{tries:?}");

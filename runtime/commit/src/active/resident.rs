@@ -11,9 +11,12 @@ use millet_core::{
 use super::{Active, queue::CommitQueue};
 use crate::{
     Node,
-    fields::{Owner, slots::Slot},
+    fields::{
+        Owner,
+        slots::Slot,
+        unique::{Verdict, Wanted},
+    },
     history::Terms,
-    indexes::{Verdict, Wanted},
 };
 
 /// An activation. Until it has lent its grain once, it may have no lease and no token.

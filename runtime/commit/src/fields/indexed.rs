@@ -179,6 +179,14 @@ impl Definition {
     }
 }
 
+impl Slot {
+    /// Its indexes, once a grain has declared them.
+    #[inline]
+    pub(crate) fn indexes(&self) -> Option<&Indexes> {
+        self.indexes.get()?.downcast_ref()
+    }
+}
+
 impl Indexes {
     /// Gives the slot of `field` its indexes, unless an earlier grain has. An error says why it cannot have them.
     pub fn declare<F: Indexable>(field: &mut F, all: fn() -> Vec<Definition>) -> Result<(), String> {
@@ -192,7 +200,7 @@ impl Indexes {
         decode: Decode,
         open: Open,
     ) -> Result<(), String> {
-        if field.slot().indexes.get().is_some() {
+        if field.slot().indexes().is_some() {
             return Ok(());
         }
         let (all, is_table, state) = (all(), field.table().is_some(), field.slot().name);
@@ -203,14 +211,8 @@ impl Indexes {
             return Err(format!("state {state:?} has a unique index, so it must be write-through"));
         }
         let ids = all.iter().flat_map(|index| index.id.0.to_be_bytes()).collect();
-        field.slot().indexes.get_or_init(|| Self {
-            all,
-            is_table,
-            decode,
-            open,
-            ids,
-            is_known: false.into(),
-        });
+        let indexes = Self { all, is_table, decode, open, ids, is_known: false.into() };
+        field.slot().indexes.get_or_init(|| Box::new(indexes));
         Ok(())
     }
 

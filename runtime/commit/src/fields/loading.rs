@@ -44,7 +44,7 @@ pub async fn load(
         let Some((stored, slot)) = stored.next() else { return };
         if let Err(why) = load_into(field, stored.version, stored.value.as_deref()) {
             error.get_or_insert(why);
-        } else if let Some(indexes) = slot.indexes.get() {
+        } else if let Some(indexes) = slot.indexes() {
             indexes.note_loaded(field, stored.value.is_some());
         }
     });

@@ -28,7 +28,7 @@
 //! | `field`, `slots`, `stored`, `versions` | a type-erased field; its name and store; its JSON; upgrades |
 //! | `whole`, `paged`, `paging`, `key` | the two public tables; a paged table's read state; order-preserving keys |
 //! | `owner`, `loading`, `retry` | the activation's lease; the load at its start; the retry loop of requests to a store |
-//! | `indexed` | the index entries that a change brings along |
+//! | `indexed`, `unique` | the index entries that a change brings along; claims of unique keys |
 //! | `rehearsal` | what a save would lose, for a dry run |
 //! | `moves`, `departures`, `moved_rows`, `pairing`, `drops` | unknown JSON fields of rows that move |
 //!
@@ -58,6 +58,7 @@ mod staged_rows;
 pub mod stored;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unique;
 mod versions;
 mod whole;
 

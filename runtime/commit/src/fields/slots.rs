@@ -1,6 +1,7 @@
 //! The named states of a grain type, and the store that each is in.
 
 use std::{
+    any::Any,
     collections::BTreeSet,
     sync::{
         Arc, OnceLock,
@@ -16,7 +17,7 @@ use millet_codec::json::{
 use millet_core::store::StateStore;
 use parking_lot::{Mutex, RwLock};
 
-use super::{drops::Drops, indexed::Indexes, versions::Versions};
+use super::{drops::Drops, versions::Versions};
 
 /// The limit on field names that a slot remembers having logged.
 const LOGGED_NAMES: usize = 64;
@@ -33,8 +34,8 @@ pub struct Slot {
     /// Unknown stored fields that were logged already: millions of grains have the same ones.
     logged: Mutex<BTreeSet<String>>,
     pub(crate) builds: Builds,
-    /// Set by the first grain that is created.
-    pub(crate) indexes: OnceLock<Indexes>,
+    /// Set by the first grain that is created. `indexed` builds on this module, so it alone knows the type.
+    pub(super) indexes: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 /// What a slot needs for the values of other builds.

@@ -68,7 +68,7 @@ struct Progress {
 
 /// Keeps the indexes of a type's `slots` until the node is dropped. `id` must differ from that of other nodes.
 pub async fn keep(node: Weak<Node>, ty: GrainType, mut slots: Vec<Arc<Slot>>, id: u64) {
-    slots.retain(|slot| slot.indexes.get().is_some());
+    slots.retain(|slot| slot.indexes().is_some());
     let Some((began, wakeup)) = node.upgrade().map(|node| (node.clock.boottime(), node.index_wakeup.clone()))
     else {
         return;
@@ -104,7 +104,7 @@ impl Keeper {
             all => all?,
         };
         for slot in &slots {
-            let Some(indexes) = slot.indexes.get() else { continue };
+            let Some(indexes) = slot.indexes() else { continue };
             for index in &indexes.all {
                 let filler = Filler { ty: &ty, slot, indexes, index };
                 let stored =

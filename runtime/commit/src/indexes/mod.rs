@@ -30,6 +30,7 @@ mod query;
 
 pub use keeper::keep;
 pub(crate) use operator::Entries;
-pub use operator::{Verdict, Wanted};
 pub use position::{Found, Span};
 pub use query::{FoundPage, Target};
+
+pub use crate::fields::unique::{Verdict, Wanted};

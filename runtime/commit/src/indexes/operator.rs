@@ -5,22 +5,20 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use millet_core::{
-    GrainId,
     error::beginning,
     limits,
-    store::{Part, StoreError, TableHeader, index::IndexId},
+    store::{Part, StoreError, TableHeader},
 };
-use serde::{Deserialize, Serialize};
 
 use crate::{
     Resident,
     fields::{
-        indexed::{IndexName, record_key},
+        indexed::record_key,
         show_key,
         slots::Slot,
+        unique::{Verdict, Wanted},
     },
 };
 
@@ -30,42 +28,11 @@ const SPARE_BYTES: usize = 1024 * 1024;
 /// The keys that one write asks for at a time.
 const AT_ONCE: usize = 16;
 
-/// A key of a unique index, and the grain that wants it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct Wanted {
-    /// The version of the index that the grain's build has.
-    pub index: IndexId,
-    /// The index's name. All versions share their claims.
-    pub name: String,
-    /// The key.
-    pub key: Bytes,
-    /// The grain.
-    pub by: GrainId,
-}
-
-/// The answer to a claim or a reservation.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Verdict {
-    /// The grain may store the key.
-    Granted,
-    /// This grain has it, or is about to.
-    Taken(GrainId),
-    /// The index cannot tell now, for this reason.
-    Unknown(String),
-}
-
 /// An operator's commit with its entries.
 pub(crate) struct Entries {
     pub(crate) parts: Vec<Part>,
     /// Each once.
     unique: Vec<Wanted>,
-}
-
-impl Wanted {
-    /// A grain wants a key of this index.
-    pub fn new(index: IndexName, by: GrainId, key: Bytes) -> Self {
-        Self { index: index.id(), name: index.name.into(), key, by }
-    }
 }
 
 impl Entries {
@@ -120,7 +87,7 @@ impl Entries {
 }
 
 fn with_records(part: &Part, slot: &Slot, unique: &mut Vec<Wanted>) -> Result<Part, String> {
-    let Some(indexes) = slot.indexes.get() else { return Ok(part.clone()) };
+    let Some(indexes) = slot.indexes() else { return Ok(part.clone()) };
     let own = part.value().filter(|value| TableHeader::decode(value).is_none()).map(|value| (&[][..], value));
     let table = part.rows().iter().filter_map(|(key, value)| Some((&key[..], value.as_ref()?)));
     let mut rows = part.rows().to_vec();

@@ -67,7 +67,7 @@ impl Active {
         let own = self.owner().grain().to_string();
         let partners = others.iter().filter(|other| **other != own && !other.starts_with("millet."));
         let history = self.resident.history();
-        if history.is_none() && self.resident.slots().iter().all(|slot| slot.indexes.get().is_none()) {
+        if history.is_none() && self.resident.slots().iter().all(|slot| slot.indexes().is_none()) {
             return None;
         }
         let (topic, store) = (history.and_then(|terms| terms.topic), self.node().store().ok()?.clone());

@@ -167,8 +167,8 @@ impl Active {
                         self.commits.when_stored(Box::new(move |_| drop(layer)));
                     }
                     field.saved(version, part.value().map(|json| Digest::of(json)));
-                    if field.slot().indexes.get().is_some() {
-                        field.slot().clone().indexes.get().inspect(|indexes| indexes.note_saved(field));
+                    if field.slot().indexes().is_some() {
+                        field.slot().clone().indexes().inspect(|indexes| indexes.note_saved(field));
                     }
                     if let Some(noted) = self.state().noted_value(name) {
                         *noted = (version, part.value().map_or(0, |json| xxh3_128(json)));

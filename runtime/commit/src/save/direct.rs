@@ -51,7 +51,7 @@ pub async fn save(
     for one in encoded.iter().filter(|one| one.is_change()) {
         with_field(fields, &one.slot, |field| {
             field.saved(one.version, one.digest);
-            one.slot.indexes.get().inspect(|indexes| indexes.note_saved(field));
+            one.slot.indexes().inspect(|indexes| indexes.note_saved(field));
         });
     }
     Ok(encoded.iter().any(|one| one.is_table))

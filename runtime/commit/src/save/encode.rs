@@ -65,7 +65,7 @@ pub(crate) fn encode(
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {
             let mut one = Encoded::change_of(field, due)?;
-            if let Some(indexes) = one.slot.indexes.get().filter(|_| one.is_change()) {
+            if let Some(indexes) = one.slot.indexes().filter(|_| one.is_change()) {
                 let entries = indexes.rows(field, (&one.change, &one.rows), claims)?;
                 if one.rows.is_empty() { one.rows = entries } else { one.rows.extend(entries) }
             }
