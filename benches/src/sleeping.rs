@@ -177,7 +177,8 @@ pub fn run(words: &[&str]) -> Result<Value> {
             "woke": end.reached[WOKEN], "woke_twice": end.repeated[WOKEN], "woke_early": end.early,
             "ended": end.reached[ENDED], "ended_twice": end.repeated[ENDED],
             "stored_steps_rerun": end.repeated[LAIN_DOWN], "asleep_after_s": asleep_after.as_secs(),
-            "most_late_s": end.most_late.as_secs_f64(), "asleep_mib": asleep_mib, "most_mib": watch.most_mib,
+            "most_late_s": end.most_late.as_secs_f64(), "asleep_mib": asleep_mib,
+            "most_mib": watch.most_mib.max(asleep_mib),
         });
         let is_once = end.reached == [count; 3] && end.repeated == [0; 3] && end.early == 0;
         ensure!(is_once && activations_asleep == 0, "not every task has slept and woken once: {report}");
@@ -215,9 +216,10 @@ struct Watch<'a> {
 impl Watch<'_> {
     async fn next(&mut self) -> Result<Totals> {
         tokio::time::sleep(POLL).await; // tidy: sleep: polls the books
-        self.most_mib = self.most_mib.max(resident_mib()?);
         let totals = self.witness.totals();
         if self.told.elapsed() >= PROGRESS {
+            // Reading this walks through all pages, which is too slow for every poll.
+            self.most_mib = self.most_mib.max(resident_mib()?);
             self.told = Instant::now();
             let Totals { reached: [lain_down, woken, ended], active, .. } = totals;
             eprintln!("{lain_down} lain down, {woken} woken, {ended} ended, {active} activations");
