@@ -1,6 +1,7 @@
 //! Keeps the `census` up to date. Only a node that needs loads or labels asks for them.
 //!
-//! Loads reach the metadata store with renewals, and are read from there. A node's labels are asked for once a session.
+//! Loads reach the metadata store with renewals, and are read from there. A node's labels are asked for once a session,
+//! and again when it announces new ones.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +10,10 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream};
-use millet_core::{SessionId, offer::Spread};
+use millet_core::{
+    SessionId,
+    offer::{Offer, Spread},
+};
 
 use crate::{directory::Directory, node_call::NodeCall, placement::Placement};
 
@@ -30,10 +34,11 @@ impl Directory {
         let has_rule = self.known.values().any(|known| matches!(known.placement, Some(Placement::Rule(_))));
         let (mut stopped, mut changes) = (self.stopped(), self.changes());
         let count = async {
+            let mut versions = BTreeMap::new();
             loop {
                 changes.mark_unchanged();
                 if has_rule || self.needs_loads() {
-                    futures::join!(self.read_loads(), self.ask_for_labels(has_rule));
+                    futures::join!(self.read_loads(), self.ask_for_labels(has_rule, &mut versions));
                     tokio::time::sleep(EVERY).await;
                 } else if changes.changed().await.is_err() {
                     return;
@@ -57,14 +62,18 @@ impl Directory {
         }
     }
 
-    async fn ask_for_labels(&self, has_rule: bool) {
+    /// `versions` has what the sessions had announced in the last round.
+    async fn ask_for_labels(&self, has_rule: bool, versions: &mut BTreeMap<SessionId, Offer>) {
         if !has_rule {
             return;
         }
         let (view, before) = (self.view(), self.census.labels.load_full());
+        let announced = view.sessions().filter_map(|s| Some((s.id, view.labels_version(s.id)?))).collect();
+        let earlier = std::mem::replace(versions, announced);
+        let is_current = |session: SessionId| earlier.get(&session).copied() == view.labels_version(session);
         let of = async |session: SessionId| match before.get(&session) {
-            Some(Some(labels)) => (session, Some(labels.clone())),
-            Some(None) | None => {
+            Some(Some(labels)) if is_current(session) => (session, Some(labels.clone())),
+            Some(_) | None => {
                 let answer = self.call_node(session, NodeCall::Labels, EVERY).await;
                 (session, answer.ok().and_then(|labels| NodeCall::labels(&labels)).map(Arc::new))
             }

@@ -93,4 +93,6 @@ pub use setup::{Deps, DirectoryConfig, TypeConfig};
 #[doc(hidden)]
 pub use shard_hooks::ShardListener;
 pub use snowflake::NoId;
+#[doc(hidden)]
+pub use view::labels_marker;
 pub use view::{Liveness, View};

@@ -22,6 +22,12 @@ use millet_core::{
 };
 use millet_placement::Ring;
 
+/// The type id of the offer by which a node announces new labels. Its newest version counts the changes.
+#[doc(hidden)]
+pub fn labels_marker() -> u64 {
+    millet_core::hash::type_id("millet.Labels")
+}
+
 /// Whether a session is alive, as far as this node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Liveness<'a> {
@@ -111,6 +117,11 @@ impl View {
     /// What a session offers for [`millet_core::zone::marker`].
     pub(crate) fn zone(&self, session: SessionId) -> Option<&Offer> {
         self.offers.get(&millet_core::zone::marker())?.get(&session)
+    }
+
+    /// What a session offers for [`labels_marker`]. It changes whenever its node's labels do.
+    pub(crate) fn labels_version(&self, session: SessionId) -> Option<Offer> {
+        self.offers.get(&labels_marker())?.get(&session).copied()
     }
 
     /// Whether any type is spread in this way.
@@ -218,13 +229,14 @@ impl View {
             });
         }
         let by_node: HashMap<_, _> = self.sessions.values().map(|s| (s.node.id, s.id)).collect();
-        if by_node != *self.by_node {
+        let weights = self.offers.get(&weight::marker());
+        let weight_of = |node: NodeId| {
+            let offer = weights.and_then(|offers| offers.get(by_node.get(&node)?));
+            offer.copied().map_or(weight::DEFAULT, weight::from_offer)
+        };
+        if by_node != *self.by_node || by_node.keys().any(|node| self.ring.weight(*node) != weight_of(*node))
+        {
             let nodes: Vec<NodeId> = by_node.keys().copied().collect();
-            let weights = self.offers.get(&weight::marker());
-            let weight_of = |node: NodeId| {
-                let offer = weights.and_then(|offers| offers.get(by_node.get(&node)?));
-                offer.copied().map_or(weight::DEFAULT, weight::from_offer)
-            };
             self.ring = Arc::new(Ring::weighted(&nodes, &weight_of));
             self.by_node = Arc::new(by_node);
         }
@@ -318,6 +330,12 @@ impl View {
 
     fn put_session(&mut self, info: &SessionInfo) {
         if info.state != SessionState::Dead && !self.ended_early.contains_key(&info.id) {
+            // A session can take an offer back, when its node reloads its settings.
+            if self.offers.values().any(|offers| offers.contains_key(&info.id)) {
+                for offers in Arc::make_mut(&mut self.offers).values_mut() {
+                    offers.remove(&info.id);
+                }
+            }
             for (ty, offer) in Offer::all_of(&info.node) {
                 Arc::make_mut(&mut self.offers).entry(ty).or_default().insert(info.id, offer);
             }

@@ -21,7 +21,7 @@ pub(crate) const GROUP: usize = 64;
 
 pub(crate) struct Backlog {
     used: AtomicUsize,
-    limit: usize,
+    limit: AtomicUsize,
 }
 
 /// Bytes of the budget, until this is dropped.
@@ -29,7 +29,11 @@ pub(crate) struct Charge(Arc<Backlog>, usize);
 
 impl Backlog {
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { used: AtomicUsize::new(0), limit })
+        Arc::new(Self { used: AtomicUsize::new(0), limit: AtomicUsize::new(limit) })
+    }
+
+    pub(crate) fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Ordering::Relaxed);
     }
 
     pub(crate) fn used(&self) -> usize {
@@ -38,7 +42,8 @@ impl Backlog {
 
     /// Charges `count` messages of so many bytes. An empty budget takes any.
     pub(crate) fn charge(self: &Arc<Self>, count: usize, each: usize) -> Result<Charge, ErrorKind> {
-        let (bytes, limit) = (count * each, if each > LIGHT_BYTES { self.limit / 4 * 3 } else { self.limit });
+        let limit = self.limit.load(Ordering::Relaxed);
+        let (bytes, limit) = (count * each, if each > LIGHT_BYTES { limit / 4 * 3 } else { limit });
         let more = |used: usize| (used == 0 || used + bytes <= limit).then_some(used + bytes);
         match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more) {
             Ok(_) => Ok(Charge(self.clone(), bytes)),

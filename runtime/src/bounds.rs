@@ -2,13 +2,15 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 /// The activations that count towards a node's bound, and the bound.
 pub(crate) struct Room {
     used: AtomicU64,
     limit: AtomicU64,
+    /// The node has a bound. Otherwise new activations take no place, which is faster.
+    is_on: AtomicBool,
 }
 
 /// Room for one activation. Dropping it frees the room.
@@ -16,7 +18,27 @@ pub(crate) struct Place(Option<Arc<Room>>);
 
 impl Room {
     pub(crate) fn new(limit: u64) -> Arc<Self> {
-        Arc::new(Self { used: AtomicU64::new(0), limit: AtomicU64::new(limit) })
+        Arc::new(Self {
+            used: AtomicU64::new(0),
+            limit: AtomicU64::new(limit),
+            is_on: AtomicBool::new(false),
+        })
+    }
+
+    #[inline]
+    pub(crate) fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether it was on before.
+    pub(crate) fn switch(&self, is_on: bool) -> bool {
+        self.is_on.swap(is_on, Ordering::SeqCst)
+    }
+
+    /// A place for an activation that is there already, whatever the limit.
+    pub(crate) fn take_anyway(self: &Arc<Self>) -> Place {
+        self.used.fetch_add(1, Ordering::AcqRel);
+        Place(Some(self.clone()))
     }
 
     pub(crate) fn take(self: &Arc<Self>) -> Option<Place> {
@@ -77,6 +99,10 @@ pub(crate) struct MemoryLimit {
 impl MemoryLimit {
     pub(crate) fn new(bound_bytes: u64) -> Self {
         Self { bound_bytes, peak_bytes: 0, limit: u64::MAX }
+    }
+
+    pub(crate) fn bound_bytes(&self) -> u64 {
+        self.bound_bytes
     }
 
     /// The limit on activations, given how many there are and what is resident now.

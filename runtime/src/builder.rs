@@ -30,6 +30,7 @@ use crate::{
     deps::{Bindings, Deps},
     metrics::stats::Counters,
     runtime::Hosts,
+    site::{LabelSets, Limits},
     stripe::STRIPES,
     time::driver::Timers,
     upkeep,
@@ -56,8 +57,8 @@ pub struct RuntimeBuilder {
     site: Site,
     mailbox_bytes: usize,
     hooks: Vec<Box<dyn TurnHook>>,
-    slow_turn: Option<Duration>,
-    turn_limit: Option<Duration>,
+    slow_turn: Duration,
+    turn_limit: Duration,
     build_name: Arc<str>,
 }
 
@@ -120,8 +121,8 @@ impl RuntimeBuilder {
             site: Site::default(),
             mailbox_bytes: limits::MAILBOX_BYTES,
             hooks: Vec::new(),
-            slow_turn: None,
-            turn_limit: None,
+            slow_turn: Duration::ZERO,
+            turn_limit: Duration::ZERO,
             build_name: Arc::default(),
         }
     }
@@ -150,14 +151,14 @@ impl RuntimeBuilder {
     /// Warns of turns that take this long. Zero, the default, warns of none.
     #[must_use]
     pub fn slow_turn(mut self, limit: Duration) -> Self {
-        self.slow_turn = Some(limit).filter(|limit| !limit.is_zero());
+        self.slow_turn = limit;
         self
     }
 
     /// The [turn limit](GrainOptions::turn_limit()) of the program's types that have none. Zero, the default, is no limit.
     #[must_use]
     pub fn turn_limit(mut self, limit: Duration) -> Self {
-        self.turn_limit = Some(limit).filter(|limit| !limit.is_zero());
+        self.turn_limit = limit;
         self
     }
 
@@ -232,6 +233,12 @@ impl RuntimeBuilder {
         self.types.iter().filter(|r| r.is_hosted_at(&self.site))
     }
 
+    /// Each type's name, the labels that it requires, and those that it prefers.
+    #[doc(hidden)]
+    pub fn selectors(&self) -> Vec<(&'static str, &'static str, &'static str)> {
+        self.types.iter().map(|r| (r.service.name, r.options.requires, r.options.prefers)).collect()
+    }
+
     /// Whether a hosted type has a unique index.
     #[doc(hidden)]
     pub fn has_unique_index(&self) -> bool {
@@ -277,7 +284,8 @@ impl RuntimeBuilder {
         let RuntimeDeps { clock, spawner, entropy } = self.deps;
         let timers = Timers::new(clock.clone(), spawner.clone());
         let site = self.site;
-        let is_bounded = site.max_activations.is_some() || site.max_memory.is_some();
+        let room = Room::new(site.max_activations.unwrap_or(u64::MAX));
+        room.switch(site.max_activations.is_some() || site.max_memory.is_some());
         let deps = Arc::new(Deps {
             commits: millet_commit::Node::new(
                 clock.clone(),
@@ -288,12 +296,18 @@ impl RuntimeBuilder {
             commit_queue: Default::default(),
             neighbours: OnceLock::new(),
             hooks: Hooks::new(self.hooks, clock.clone()),
-            slow_turn: self.slow_turn,
-            turn_limit: self.turn_limit,
+            limits: parking_lot::Mutex::new(Limits {
+                max_activations: site.max_activations,
+                max_memory: site.max_memory.clone(),
+                mailbox_bytes: self.mailbox_bytes,
+                slow_turn: self.slow_turn,
+                turn_limit: self.turn_limit,
+            }),
             deadlines: Deadlines::new(self.types.iter().map(|r| (r.service.name, r.options.max_deadline))),
             build_name: self.build_name,
-            room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
-            site,
+            room,
+            has_upkeep: Default::default(),
+            labels: LabelSets::new(site.labels.clone()),
             arrivals: Default::default(),
             start: clock.boottime(),
             clock,
@@ -324,7 +338,7 @@ impl RuntimeBuilder {
         let mut services = Vec::new();
         for r in self.types {
             let ty = checked(&r, &hosts)?;
-            if !r.is_hosted_at(&deps.site) {
+            if !r.is_hosted_at(&site) {
                 tracing::info!(%ty, requires = r.options.requires, "this node calls the type and does not host it");
                 continue;
             }

@@ -6,7 +6,7 @@ use std::{
     hash::{BuildHasherDefault, Hasher},
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
 };
 
@@ -28,7 +28,7 @@ use crate::{
     metrics::stats::Counters,
     outbox::Outbox,
     retries::Retries,
-    site::Site,
+    site::{LabelSets, Limits},
     stripe::{Apart, STRIPES, stripe},
     time::driver::Timers,
 };
@@ -50,13 +50,14 @@ pub(crate) struct Deps {
     /// Of those, the waits of later answers.
     pub(crate) waits: AtomicUsize,
     pub(crate) hooks: Option<Arc<crate::hooks::run::Hooks>>,
-    pub(crate) slow_turn: Option<std::time::Duration>,
-    pub(crate) turn_limit: Option<std::time::Duration>,
+    /// Calls never read them here: the room, the backlog and the hosts have copies.
+    pub(crate) limits: Mutex<Limits>,
     pub(crate) deadlines: Deadlines,
     pub(crate) build_name: Arc<str>,
-    pub(crate) site: Site,
-    /// `None` on a node without bounds.
-    pub(crate) room: Option<Arc<Room>>,
+    pub(crate) labels: LabelSets,
+    pub(crate) room: Arc<Room>,
+    /// The task of `upkeep` has started.
+    pub(crate) has_upkeep: AtomicBool,
     pub(crate) arrivals: Mutex<Arrivals>,
     pub(crate) start: BootTime,
     /// The random high half of the request ids made here. `requests` counts the low half.
@@ -78,6 +79,12 @@ pub(crate) struct Deps {
 type DeclaredSlots = dyn Fn(&GrainId) -> Option<Result<Vec<Arc<Slot>>, String>> + Send + Sync;
 
 impl Deps {
+    /// `None` on a node without bounds.
+    #[inline]
+    pub(crate) fn room(&self) -> Option<&Arc<Room>> {
+        self.room.is_on().then_some(&self.room)
+    }
+
     /// Milliseconds since this runtime's start; wraps after 49 days, used for differences only.
     #[inline]
     pub(crate) fn ms(&self, now: BootTime) -> u32 {

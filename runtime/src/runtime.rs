@@ -163,7 +163,7 @@ impl Runtime {
 
     /// The labels of its node.
     pub fn labels(&self) -> &Labels {
-        &self.deps.site.labels
+        self.deps.labels.get()
     }
 
     /// The name that the program has given its build; empty if it has given none.

@@ -1,7 +1,7 @@
 //! What a runtime does by itself: keeps its per-node grains active, and ends idle grains when room is short.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -17,11 +17,11 @@ const EVERY: Duration = Duration::from_millis(250);
 /// A grain that was called within this time is busy, however short room is.
 const BUSY_MS: u32 = 1_000;
 
-/// Starts the task, if the runtime needs it. It ends with the runtime.
+/// Starts the task, if the runtime needs it and has none. It ends with the runtime.
 pub(crate) fn start(runtime: &Arc<Runtime>) {
-    if runtime.deps.room.is_some()
-        || runtime.hosts.all().any(|host| host.options.placement == Placement::PerNode)
-    {
+    let is_needed = runtime.deps.room.is_on()
+        || runtime.hosts.all().any(|host| host.options.placement == Placement::PerNode);
+    if is_needed && !runtime.deps.has_upkeep.swap(true, Ordering::Relaxed) {
         runtime.deps.spawner.spawn("upkeep", Box::pin(keep_up(Arc::downgrade(runtime))));
     }
 }
@@ -30,7 +30,7 @@ async fn keep_up(runtime: Weak<Runtime>) {
     let mut memory = None;
     while let Some(runtime) = runtime.upgrade() {
         runtime.wake_per_node();
-        if let Some(room) = &runtime.deps.room {
+        if let Some(room) = runtime.deps.room() {
             runtime.follow_memory(room, &mut memory);
             runtime.shed(room.used().saturating_sub(room.high_water()));
         }
@@ -50,13 +50,16 @@ impl Runtime {
     }
 
     fn follow_memory(&self, room: &Room, memory: &mut Option<MemoryLimit>) {
-        let site = &self.deps.site;
-        let Some((bound, resident)) = site.max_memory.as_ref().and_then(|(b, of)| Some((*b, of.resident()?)))
-        else {
+        let limits = self.deps.limits.lock().clone();
+        let most = limits.max_activations.unwrap_or(u64::MAX);
+        let Some((bound, resident)) = limits.max_memory.and_then(|(b, of)| Some((b, of.resident()?))) else {
+            *memory = None;
+            room.set_limit(most);
             return;
         };
+        memory.take_if(|memory| memory.bound_bytes() != bound);
         let limit = memory.get_or_insert_with(|| MemoryLimit::new(bound)).next(room.used(), resident);
-        if limit < room.set_limit(limit.min(site.max_activations.unwrap_or(u64::MAX))) {
+        if limit < room.set_limit(limit.min(most)) {
             tracing::warn!(
                 resident,
                 bound,

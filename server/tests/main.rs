@@ -28,6 +28,7 @@ mod places;
 mod player;
 mod postgres;
 mod refusals;
+mod reload;
 mod reminder_faults;
 mod reminder_retries;
 mod reminders;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-/// One data file, or a gateway's rules.
+/// One data file, a gateway's rules, or a settings file.
 #[derive(Clone, Default, Debug)]
 pub struct FileStatus {
     /// The path as the program or the settings give it.
@@ -30,5 +30,21 @@ impl FileStatuses {
         files.sort_by(|a, b| a.path.cmp(&b.path).then(b.problem.cmp(&a.problem)));
         files.dedup_by(|a, b| a.path == b.path);
         *self.0.write() = files;
+    }
+}
+
+/// The keys of the settings that have changed in their file, and need a restart. It is a resource of the node's runtime.
+#[derive(Clone, Default)]
+pub struct AwaitingRestart(Arc<RwLock<Vec<&'static str>>>);
+
+impl AwaitingRestart {
+    /// The keys, such as `node.name`.
+    pub fn all(&self) -> Vec<&'static str> {
+        self.0.read().clone()
+    }
+
+    /// Replaces the list.
+    pub fn set(&self, keys: Vec<&'static str>) {
+        *self.0.write() = keys;
     }
 }

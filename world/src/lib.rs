@@ -132,3 +132,8 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 pub fn exists(path: &Path) -> bool {
     path.exists()
 }
+
+/// The absolute path, if it leads to a regular file. Links are not resolved, because Kubernetes replaces them.
+fn regular_file(path: &Path) -> Option<std::path::PathBuf> {
+    std::path::absolute(path).ok().filter(|path| path.is_file())
+}

@@ -18,7 +18,11 @@ use millet_system_grains::{
     players::MissedPushes,
     reminders::{Calls, Counted},
 };
-use millet_world::{config::ports::label, file_status::FileStatuses, os};
+use millet_world::{
+    config::ports::label,
+    file_status::{AwaitingRestart, FileStatuses},
+    os,
+};
 
 use super::{Exposition, Metric};
 
@@ -97,6 +101,9 @@ fn program(out: &mut Exposition, runtime: &Runtime) {
     for file in runtime.resource::<FileStatuses>().iter().flat_map(|files| files.all()) {
         out.labelled(Metric::DataFileInfo, &[&file.path, &file.sha256], 1);
         out.labelled(Metric::DataFileRefused, &[&file.path], file.problem.is_some().into());
+    }
+    for key in runtime.resource::<AwaitingRestart>().iter().flat_map(|keys| keys.all()) {
+        out.labelled(Metric::SettingAwaitsRestart, &[key], 1);
     }
 }
 

@@ -90,6 +90,8 @@ metrics! {
         "Always 1: the hash of each data file's content that is in force.";
     DataFileRefused = Gauge "millet_data_file_refused" ["path"]
         "1 while the file on disk is refused. The node keeps the old content, and could not start again.";
+    SettingAwaitsRestart = Gauge "millet_setting_awaits_restart" ["key"]
+        "1 for each changed setting that needs a restart.";
     NodeReady = Gauge "millet_node_ready" []
         "1 while the node says on /readyz that it takes calls.";
     NodeSetAside = Gauge "millet_node_set_aside" []

@@ -37,10 +37,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 const PLAN: u32 = 10;
 /// Ticks between two looks at the sessions and their links.
 const LINKS: u32 = 2;
-/// Ticks between two sweeps, while there are dead lease rows.
+/// Ticks between two sweeps, while dead sessions have left something.
 const SWEEP: u32 = 10;
-/// Rows one sweep looks at: below a millisecond of apply.
-const SWEEP_ROWS: u32 = 4096;
 /// How often the `state` group's leader looks for a newer oldest session.
 const RELAY: Duration = Duration::from_millis(500);
 
@@ -200,9 +198,11 @@ impl Driver {
             term.gate = Gate::Proposing;
             in_flight.push(self.propose(term.number, Command::ShardDecisions(Vec::new()), Outcome::Settled));
         }
-        let (made, sessions, dead_rows) = {
+        let (made, sessions, sweep) = {
             let machine = self.machine.read();
-            (machine.cluster().is_some(), machine.sessions().next().is_some(), machine.dead_rows())
+            let is_due = term.ticks.is_multiple_of(SWEEP) && !term.sweeping;
+            let sweep = if is_due { crate::leader::sweep(&machine) } else { None };
+            (machine.cluster().is_some(), machine.sessions().next().is_some(), sweep)
         };
         if !made {
             if !std::mem::replace(&mut term.initializing, true) {
@@ -211,8 +211,9 @@ impl Driver {
             }
             return;
         }
-        if dead_rows > 0 && term.ticks.is_multiple_of(SWEEP) && !std::mem::replace(&mut term.sweeping, true) {
-            in_flight.push(self.propose(term.number, Command::Sweep { rows: SWEEP_ROWS }, Outcome::Swept));
+        if let Some(sweep) = sweep {
+            term.sweeping = true;
+            in_flight.push(self.propose(term.number, sweep, Outcome::Swept));
         }
         if term.ticks.is_multiple_of(LINKS) {
             self.mend_links(term);

@@ -233,6 +233,12 @@ impl Member {
         self.shared.quota.usage()
     }
 
+    /// Replaces [`MemberOptions::state_quota_bytes`], within about a second.
+    #[doc(hidden)]
+    pub fn set_state_quota(&self, bytes: u64) {
+        self.shared.quota.set(bytes);
+    }
+
     /// Lease rows as applied here, and whether this member leads the `meta` group.
     pub fn leases(&self) -> Option<(u64, bool)> {
         self.shared.running().map(|r| (r.machine.read().lease_rows(), r.leadership().established))

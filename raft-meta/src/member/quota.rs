@@ -22,7 +22,7 @@ pub struct StateUsage {
 
 /// The figures of [`StateUsage`].
 pub(crate) struct Quota {
-    setting: u64,
+    setting: AtomicU64,
     stored_bytes: AtomicU64,
     quota_bytes: AtomicU64,
     refusal_count: AtomicU64,
@@ -34,13 +34,18 @@ pub(crate) struct Quota {
 impl Quota {
     pub(super) fn new(setting: u64) -> Self {
         Self {
-            setting,
+            setting: setting.into(),
             stored_bytes: 0.into(),
             quota_bytes: quota(setting, 0, None).into(),
             refusal_count: 0.into(),
             snapshot_bytes: 0.into(),
             uncounted_bytes: 0.into(),
         }
+    }
+
+    /// It counts from the next [`update`](Self::update) on.
+    pub(super) fn set(&self, setting: u64) {
+        self.setting.store(setting, Relaxed);
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -63,7 +68,7 @@ impl Quota {
         let reserved = RESERVE_FACTOR * self.uncounted_bytes.load(Relaxed);
         let free_bytes = free_bytes.map(|free| free.saturating_sub(reserved));
         self.stored_bytes.store(stored_bytes, Relaxed);
-        self.quota_bytes.store(quota(self.setting, stored_bytes, free_bytes), Relaxed);
+        self.quota_bytes.store(quota(self.setting.load(Relaxed), stored_bytes, free_bytes), Relaxed);
     }
 
     /// Counts a refusal. The log gets the first, and then ever fewer.

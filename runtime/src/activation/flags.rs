@@ -29,6 +29,8 @@ pub(crate) enum Flag {
     TimersMove = 512,
     /// An operator has asked to stop the turn that waits.
     Forced = 1024,
+    /// It has a place in its node's room, and gives that back when it ends.
+    Placed = 2048,
 }
 
 #[derive(Default)]
@@ -46,6 +48,14 @@ impl Flags {
         self.0.load(Ordering::Acquire) & flag as u16 != 0
     }
 
+    /// Sets `Placed`. False if it was set already, or if it may be too late to give the place back.
+    pub(crate) fn set_placed(&self) -> bool {
+        let placed = |flags: u16| {
+            (flags & (Flag::Placed as u16 | Flag::Revoked as u16) == 0).then_some(flags | Flag::Placed as u16)
+        };
+        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, placed).is_ok()
+    }
+
     /// Whether a turn that has changed no state can simply reply.
     #[inline]
     pub(crate) fn is_plain(&self) -> bool {
@@ -58,10 +68,10 @@ impl Flags {
         self.0.load(Ordering::Acquire) & (Flag::SaveFailed as u16 | Flag::EndAfterTurn as u16) != 0
     }
 
-    /// No flag but `Commits` is set: a message may run at once.
+    /// No flag but `Commits` and `Placed` is set: a message may run at once.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.load(Ordering::Acquire) & !(Flag::Commits as u16) == 0
+        self.0.load(Ordering::Acquire) & !(Flag::Commits as u16 | Flag::Placed as u16) == 0
     }
 
     #[inline]

@@ -5,7 +5,7 @@ use std::{
     collections::{BTreeMap, HashSet},
     sync::{
         Arc, Weak,
-        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     GrainOptions, Placement, bounds::Room, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter,
+    site::Limits,
 };
 
 /// The limit on remembered keys whose last write has an unknown outcome. Beyond it, every activation of the type opens
@@ -37,7 +38,8 @@ pub(crate) struct Host {
     pub(crate) is_bounded: bool,
     /// It is one of Millet's own types.
     pub(crate) is_system: bool,
-    pub(crate) turn_limit: Option<Duration>,
+    /// `u64::MAX` is no limit.
+    turn_limit_ns: AtomicU64,
     pub(crate) deps: Arc<Deps>,
     pub(crate) catalog: Catalog,
     pub(crate) meter: Meter,
@@ -66,15 +68,12 @@ impl Host {
         let catalog = Catalog::new(deps.entropy.next_u64());
         let is_system = ty.as_str().starts_with("millet.");
         let hooks = deps.hooks.clone().filter(|_| !is_system);
-        Arc::new_cyclic(|me| Self {
+        let host = Arc::new_cyclic(|me| Self {
             me: me.clone(),
             is_bounded: !options.placement.is_local() && !is_system,
-            slow_turns: SlowTurns::new(deps.slow_turn.filter(|_| !is_system)),
+            slow_turns: SlowTurns::default(),
             is_system,
-            turn_limit: options
-                .turn_limit
-                .or(deps.turn_limit.filter(|_| !is_system))
-                .filter(|limit| *limit != Duration::MAX),
+            turn_limit_ns: AtomicU64::new(u64::MAX),
             ty,
             grain,
             options,
@@ -95,7 +94,24 @@ impl Host {
             swept: AtomicUsize::new(0),
             picks: AtomicUsize::new(0),
             kept_shards: Mutex::default(),
-        })
+        });
+        host.set_limits(&host.deps.limits.lock());
+        host
+    }
+
+    /// Takes the node's limits on turns. They do not bind Millet's own types.
+    pub(crate) fn set_limits(&self, limits: &Limits) {
+        let of_node = |limit: Duration| (!limit.is_zero() && !self.is_system).then_some(limit);
+        self.slow_turns.set_limit(of_node(limits.slow_turn));
+        let limit = self.options.turn_limit.or(of_node(limits.turn_limit));
+        let limit_ns = limit.and_then(|limit| limit.as_nanos().try_into().ok());
+        self.turn_limit_ns.store(limit_ns.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub(crate) fn turn_limit(&self) -> Option<Duration> {
+        let limit_ns = self.turn_limit_ns.load(Ordering::Relaxed);
+        (limit_ns != u64::MAX).then(|| Duration::from_nanos(limit_ns))
     }
 
     pub(crate) fn method(&self, id: MethodId) -> Option<&'static MethodInfo> {
@@ -109,7 +125,17 @@ impl Host {
 
     /// The room in which each of its activations takes a place, from its claim to its end.
     pub(crate) fn room(&self) -> Option<&Arc<Room>> {
-        self.deps.room.as_ref().filter(|_| self.is_bounded)
+        self.deps.room().filter(|_| self.is_bounded)
+    }
+
+    /// Counts an activation that got its lease while the node had no bounds, if it has some now.
+    #[inline]
+    pub(crate) fn give_place(&self, act: &Activation) {
+        if let Some(place) = self.room().map(Room::take_anyway)
+            && act.flags.set_placed()
+        {
+            place.keep();
+        }
     }
 
     /// Activation numbers never repeat within a process (R3); `None` when they are used up.

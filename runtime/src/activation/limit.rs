@@ -68,7 +68,7 @@ impl Activation {
         }
         self.inner.lock().turn_wake = Some(waker.clone());
         // Not before the waker is there: a force in between would wake nobody.
-        self.flags.has(Flag::Forced) || self.host.turn_limit.is_some()
+        self.flags.has(Flag::Forced) || self.host.turn_limit().is_some()
     }
 
     /// Whether the code that waits now is to stop, and why. `since_ms` gets the time, and says since when the code waits.
@@ -77,7 +77,7 @@ impl Activation {
             self.flags.set(Flag::Excused);
             return Some("stopped by an operator".into());
         }
-        let limit = self.host.turn_limit?;
+        let limit = self.host.turn_limit()?;
         self.watch();
         let now_ms = self.host.deps.ms(self.host.deps.clock.boottime());
         let waited = Duration::from_millis(now_ms.wrapping_sub(since_ms(now_ms)).into());

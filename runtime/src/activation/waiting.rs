@@ -56,7 +56,7 @@ impl Activation {
             }
         }
         self.look_later();
-        if self.host.turn_limit.is_some() {
+        if self.host.turn_limit().is_some() {
             self.wake_turn();
         }
         // While threads are blocked, a run may wait long before its turn.

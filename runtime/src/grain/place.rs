@@ -20,7 +20,7 @@ impl<G: Grain> Ctx<G> {
 
     /// That node's setting `node.labels`.
     pub fn labels(&self) -> &Labels {
-        &self.any.act.host.deps.site.labels
+        self.any.act.host.deps.labels.get()
     }
 
     /// Moves the grain after this turn, to another node that its placement chooses. False if there is none, if the grain

@@ -244,8 +244,8 @@ fn give_up(act: &Activation, moves: bool) -> Option<Moving> {
     if act.commits().is_some_and(|commits| commits.is_ahead()) {
         act.host.mark_unsettled(&act.key);
     }
-    if let Some(room) = act.host.room() {
-        room.give_back();
+    if act.flags.has(Flag::Placed) {
+        deps.room.give_back();
     }
     if act.host.options.ownership != Ownership::Leased || lease.session.is_dead() {
         return None;

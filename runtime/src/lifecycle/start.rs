@@ -166,9 +166,16 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
         what: "activation numbers are used up; restart this node".into(),
     })?;
     let Claim { session, grant, shard, previous } = claim;
-    place.into_iter().for_each(Place::keep);
+    let has_place = place.is_some();
+    if let Some(place) = place {
+        place.keep();
+        act.flags.set(Flag::Placed);
+    }
     act.lease.get_or_init(|| Lease::new(session, grant, shard, number));
     act.note_claimed();
+    if !has_place {
+        host.give_place(act);
+    }
     Ok(previous)
 }
 

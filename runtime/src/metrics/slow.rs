@@ -11,8 +11,9 @@ use millet_core::{BootTime, GrainId};
 const QUIET: Duration = Duration::from_secs(10);
 
 /// Warns of the slow turns of one grain type.
+#[derive(Default)]
 pub struct SlowTurns {
-    limit: Duration,
+    limit_ns: AtomicU64,
     quiet_until_ns: AtomicU64,
     /// Slow turns that have ended without a warning since the last one.
     skipped: AtomicU64,
@@ -20,14 +21,15 @@ pub struct SlowTurns {
 
 impl SlowTurns {
     /// A turn is slow from `limit` on. With `None`, none is.
-    pub fn new(limit: Option<Duration>) -> Self {
-        Self { limit: limit.unwrap_or(Duration::MAX), quiet_until_ns: 0.into(), skipped: 0.into() }
+    pub fn set_limit(&self, limit: Option<Duration>) {
+        self.limit_ns
+            .store(limit.and_then(|limit| limit.as_nanos().try_into().ok()).unwrap_or(u64::MAX), Relaxed);
     }
 
     /// Whether a turn of this length is to be reported.
     #[inline]
     pub fn is_slow(&self, took: Duration) -> bool {
-        took >= self.limit
+        took >= Duration::from_nanos(self.limit_ns.load(Relaxed))
     }
 
     /// Reports a slow turn, which may still be `running`.

@@ -40,7 +40,7 @@ impl Runtime {
 
     fn answer(&self, envelope: &Envelope) -> Result<BoxFuture<'static, Bytes>, ErrorKind> {
         let answer = match NodeCall::of(envelope)? {
-            NodeCall::Labels => NodeCall::encode(&self.deps.site.labels),
+            NodeCall::Labels => NodeCall::encode(self.deps.labels.get()),
             NodeCall::Room => NodeCall::encode(&self.room()),
             NodeCall::Keys { ty, selector, names_workers } => self.keys(&ty, &selector, names_workers)?,
             NodeCall::Image { grain, image } => self.keep_image(grain, image).map(|()| Bytes::new())?,
@@ -70,14 +70,13 @@ impl Runtime {
 
     /// How many more activations this node takes before it ends idle ones.
     fn room(&self) -> u64 {
-        let free =
-            self.deps.room.as_ref().map_or(u64::MAX, |room| room.high_water().saturating_sub(room.used()));
+        let free = self.deps.room().map_or(u64::MAX, |room| room.high_water().saturating_sub(room.used()));
         if self.deps.owners.takes_grains() { free } else { 0 }
     }
 
     fn keys(&self, ty: &GrainType, selector: &str, names_workers: bool) -> Result<Bytes, ErrorKind> {
         let host = self.hosts.by_name.get(ty).ok_or_else(|| self.unknown(ty))?;
-        let is_meant = labels::matches(&self.deps.site.labels, selector)
+        let is_meant = labels::matches(self.deps.labels.get(), selector)
             .map_err(|why| ErrorKind::BadArgument { why })?;
         let keys = match host.options.placement {
             Placement::Pool(_) if !names_workers => {
@@ -116,7 +115,7 @@ impl Runtime {
         if !deps.owners.takes_grains() {
             return Err(refused("the node is leaving or frozen"));
         }
-        let room = deps.room.as_ref().filter(|_| host.is_bounded);
+        let room = deps.room().filter(|_| host.is_bounded);
         let place = room.map(|room| room.take().ok_or_else(|| refused("the node is full"))).transpose()?;
         let number =
             deps.arrivals.lock().put(&grain, image, place).ok_or_else(|| refused("too many images wait"))?;

@@ -1,17 +1,19 @@
 //! Where a node's log goes: to standard error, as text for people or as JSON for collectors, filtered by
-//! `MILLET_LOG` in the syntax of `RUST_LOG`. And where spans of turns go, in builds with the feature `otlp`.
+//! `MILLET_LOG` in the syntax of `RUST_LOG`, or else by `node.log_filter`. And where spans of turns go, in builds with the feature `otlp`.
 //! Programs with a subscriber of their own do not need this.
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
     io::IsTerminal as _,
+    sync::OnceLock,
 };
 
 use millet_world::{World, config::Config};
 #[cfg(feature = "otlp")]
 use tracing_subscriber::filter::{LevelFilter, filter_fn};
 use tracing_subscriber::{
-    EnvFilter, Layer, Registry, fmt::MakeWriter, layer::SubscriberExt as _, util::SubscriberInitExt as _,
+    EnvFilter, Layer, Registry, fmt::MakeWriter, layer::SubscriberExt as _, reload,
+    util::SubscriberInitExt as _,
 };
 
 /// What is logged unless `MILLET_LOG` says otherwise: openraft reports elections as warnings, and each request that
@@ -60,6 +62,10 @@ const TARGETS: &[(&str, &str)] = &[
 ];
 
 type Boxed = Box<dyn Layer<Registry> + Send + Sync>;
+type FilterHandle = reload::Handle<EnvFilter, Registry>;
+
+/// Changes the filter of the log that [`start`] has begun. It is a static because a process has one log.
+static FILTER: OnceLock<FilterHandle> = OnceLock::new();
 
 /// What logs and traces; see [`start`].
 #[derive(Default)]
@@ -74,19 +80,39 @@ pub struct Logging {
 ///
 /// Panics become lines of this log. A program that wants a panic hook of its own sets it afterwards.
 pub fn start(config: &Config) -> Logging {
-    let filter =
-        std::env::var("MILLET_LOG").ok().and_then(|text| EnvFilter::try_new(with_targets(&text)).ok());
-    let filter = filter.unwrap_or_else(|| DEFAULT.into());
+    let filter = filter_of_variable().unwrap_or_else(|| filter_of_setting(&config.node.log_filter));
     let is_colourful =
         std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty());
-    let lines = lines(&config.node.log, std::io::stderr, is_colourful, filter);
+    let (lines, handle) = filtered_lines(&config.node.log, std::io::stderr, is_colourful, filter);
     let (logging, spans) = spans(config);
     let layers: Vec<Boxed> = std::iter::once(lines).chain(spans).collect();
     // An error says that the program logs already.
     if tracing_subscriber::registry().with(layers).try_init().is_ok() {
+        FILTER.get_or_init(|| handle);
         log_panics();
     }
     logging
+}
+
+/// Puts a new `node.log_filter` in force. The error says why it has no effect.
+pub(crate) fn set_filter(setting: &str) -> Result<(), String> {
+    let handle = FILTER.get().ok_or("the program has not started its log with millet::logs::start")?;
+    if filter_of_variable().is_some() {
+        return Err("MILLET_LOG overrides it".into());
+    }
+    handle.reload(filter_of_setting(setting)).map_err(|e| e.to_string())
+}
+
+fn filter_of_variable() -> Option<EnvFilter> {
+    std::env::var("MILLET_LOG").ok().and_then(|text| EnvFilter::try_new(with_targets(&text)).ok())
+}
+
+/// The setting adds to [`DEFAULT`], so that `debug` does not turn on openraft's many lines.
+fn filter_of_setting(setting: &str) -> EnvFilter {
+    match setting {
+        "" => DEFAULT.into(),
+        _ => format!("{DEFAULT},{}", with_targets(setting)).into(),
+    }
 }
 
 /// Repeats each directive for the [`TARGETS`] that it covers. Of two for one target, the filter takes the later.
@@ -118,14 +144,15 @@ fn log_panics() {
     }));
 }
 
-fn lines<W>(format: &str, to: W, is_colourful: bool, filter: EnvFilter) -> Boxed
+fn filtered_lines<W>(format: &str, to: W, is_colourful: bool, filter: EnvFilter) -> (Boxed, FilterHandle)
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let lines = tracing_subscriber::fmt::layer().with_writer(to).with_ansi(is_colourful);
+    let (filter, handle) = reload::Layer::new(filter);
     match format {
-        "json" => lines.json().flatten_event(true).with_filter(filter).boxed(),
-        _ => lines.with_filter(filter).boxed(),
+        "json" => (lines.json().flatten_event(true).with_filter(filter).boxed(), handle),
+        _ => (lines.with_filter(filter).boxed(), handle),
     }
 }
 
@@ -175,6 +202,13 @@ mod tests {
     /// Which lines are on is kept once for all subscribers of a process, and is wrong for either of two while they
     /// begin or end at the same time.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+
+    fn lines<W>(format: &str, to: W, is_colourful: bool, filter: EnvFilter) -> Boxed
+    where
+        W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+    {
+        filtered_lines(format, to, is_colourful, filter).0
+    }
 
     fn with(layers: Vec<Boxed>, work: impl FnOnce()) {
         let _alone = ONE_AT_A_TIME.lock();

@@ -11,6 +11,7 @@ mod idle;
 mod later;
 mod middleware;
 mod raw;
+mod reload;
 mod reminders;
 mod rules;
 mod sessions;

@@ -1,10 +1,11 @@
-//! Settings: a TOML file, overridden by the environment (`MILLET_SECTION_KEY`). Parsed once, at the start.
+//! Settings: a TOML file, overridden by the environment (`MILLET_SECTION_KEY`).
 //!
 //! Two kinds: `[cluster]` settings must be the same on every node, `[node]` and `[security]` may differ. Unknown
 //! keys are refused with file, line and the nearest key; settings that contradict each other are refused
 //! with the rule and the numbers. Units are in the names.
 //!
-//! `ports` is the table of a node's ports. `names` maps environment variables to settings.
+//! `ports` is the table of a node's ports. `names` maps environment variables to settings. `reload` says what a changed
+//! file changes in a running node.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 // The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
@@ -18,8 +19,11 @@ mod parse;
 pub mod ports;
 mod reached;
 #[doc(hidden)]
+pub mod reload;
+#[doc(hidden)]
 pub mod rights;
 mod settings;
+mod source;
 mod strays;
 mod values;
 
@@ -32,7 +36,10 @@ use millet_core::{limits, session_timing::SessionTiming, timing::Timing};
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 
-use self::ports::PortId;
+use self::{
+    ports::PortId,
+    source::{SettingsFile, Source},
+};
 use crate::config::rights::Level;
 
 /// A node's settings.
@@ -68,24 +75,34 @@ impl NodeSettings {
 }
 
 impl Config {
-    /// Reads a file, then applies this process's environment.
+    /// Reads a file, then the one that `MILLET_SETTINGS_FILE` names, if any, and then this process's environment. A node
+    /// with these settings reloads the files when they change.
     ///
     /// # Errors
     /// The file is unreadable or a setting is invalid. The error says where, and how to correct it.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let path = path.as_ref();
-        let name = path.display().to_string();
-        let text = crate::read_text(path)
-            .map_err(|e| ConfigError::Unreadable { file: name.clone(), why: e.to_string() })?;
-        Self::read(Some((&name, &text)), variables()?)
+        Self::of_process(Some(path.as_ref()))
     }
 
-    /// Reads only this process's environment, as is usual in a container.
+    /// As [`Config::load`] without a file of the program's own, as is usual in a container.
     ///
     /// # Errors
     /// As [`Config::load`].
     pub fn from_env() -> Result<Self, ConfigError> {
-        Self::read(None, variables()?)
+        Self::of_process(None)
+    }
+
+    fn of_process(path: Option<&Path>) -> Result<Self, ConfigError> {
+        let named = env::var_os(names::SETTINGS_FILE).filter(|named| !named.is_empty());
+        let named = named.as_deref().map(Path::new).filter(|named| Some(*named) != path);
+        let files = path.into_iter().chain(named).map(settings_file).collect::<Result<_, _>>()?;
+        Self::of_source(Source { files, env: variables()? })
+    }
+
+    fn of_source(source: Source) -> Result<Self, ConfigError> {
+        let mut config = Self::layered(source.texts(), source.env.clone())?;
+        config.node.source = source;
+        Ok(config)
     }
 
     /// Parses and validates a file, given as name and text, and the variables in `env`. For the process's own variables
@@ -103,8 +120,15 @@ impl Config {
         file: Option<(&str, &str)>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
+        Self::layered(file, env)
+    }
+
+    fn layered<'a>(
+        files: impl IntoIterator<Item = (&'a str, &'a str)>,
+        env: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
         let (mut config, mut locations) = (Self::default(), parse::Locations::new());
-        if let Some((name, text)) = file {
+        for (name, text) in files {
             parse::file(&mut config, name, text, &mut locations)?;
         }
         parse::environment(&mut config, env, &mut locations)?;
@@ -302,6 +326,13 @@ impl From<parse::InvalidValue> for ConfigError {
     fn from(parse::InvalidValue { key, why }: parse::InvalidValue) -> Self {
         Self::Contradiction { rule: format!("{key} {why}") }
     }
+}
+
+fn settings_file(path: &Path) -> Result<SettingsFile, ConfigError> {
+    let name = path.display().to_string();
+    let text = crate::read_text(path)
+        .map_err(|e| ConfigError::Unreadable { file: name.clone(), why: e.to_string() })?;
+    Ok(SettingsFile { name, path: crate::regular_file(path), text })
 }
 
 /// This process's variables that may be settings. Others may be in any encoding.

@@ -9,6 +9,8 @@ pub(super) const PREFIX: &str = "MILLET_";
 pub(crate) const POD_IP: &str = "MILLET_POD_IP";
 /// The pod's zone, used if the settings name none. It has no section for the same reason.
 pub(crate) const POD_ZONE: &str = "MILLET_POD_ZONE";
+/// Names a settings file, for programs that name none. It has no section for the same reason.
+pub(crate) const SETTINGS_FILE: &str = "MILLET_SETTINGS_FILE";
 
 pub(crate) const SECTIONS: [&str; 3] =
     [ClusterSettings::SECTION, NodeSettings::SECTION, SecuritySettings::SECTION];

@@ -2,7 +2,7 @@
 
 use toml::de::DeValue;
 
-use crate::config::database_url::DatabaseUrl;
+use crate::config::{database_url::DatabaseUrl, source::Source};
 
 /// The documentation of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -135,14 +135,14 @@ pub(super) trait Section {
 }
 
 macro_rules! settings {
-    ($(#[$about:meta])* $name:ident in $section:literal { $($(#[doc = $doc:literal])+ $key:ident: $ty:ty = $default:expr;)+ }) => {
+    ($(#[$about:meta])* $name:ident in $section:literal $(with $extra:ident: $extra_ty:ty)? { $($(#[doc = $doc:literal])+ $key:ident: $ty:ty = $default:expr;)+ }) => {
         $(#[$about])*
         #[derive(Clone, PartialEq, Eq, Debug)]
-        pub struct $name { $($(#[doc = $doc])+ pub $key: $ty,)+ }
+        pub struct $name { $($(#[doc = $doc])+ pub $key: $ty,)+ $(#[doc(hidden)] pub $extra: $extra_ty,)? }
 
         impl Default for $name {
             fn default() -> Self {
-                Self { $($key: $default.into(),)+ }
+                Self { $($key: $default.into(),)+ $($extra: Default::default(),)? }
             }
         }
 
@@ -163,6 +163,12 @@ macro_rules! settings {
             pub(super) fn to_toml(&self) -> String {
                 let lines = [$(format!("{} = {}", stringify!($key), Setting::to_toml(&self.$key))),+];
                 lines.join("\n") + "\n"
+            }
+
+            /// The full keys whose values differ.
+            pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
+                let all = [$((self.$key != other.$key).then_some(concat!($section, ".", stringify!($key)))),+];
+                all.into_iter().flatten().collect()
             }
         }
 
@@ -218,7 +224,7 @@ settings! {
 
 settings! {
     /// Settings of one node.
-    NodeSettings in "node" {
+    NodeSettings in "node" with source: Source {
         /// The node's name in tools and logs; empty: derived from the node's id.
         name: String = "";
         /// One or more of `meta` (metadata member), `worker` (hosts grains) and `gateway` (holds client connections).
@@ -332,6 +338,9 @@ settings! {
         worker_threads: u64 = 0_u64;
         /// How the `millet` program logs on standard error: `text` for people, `json` for collectors.
         log: String = "text";
+        /// What is logged: a level, and levels of targets, as in `info,millet_edge=debug`. Empty: `info`. The variable
+        /// `MILLET_LOG` overrides it.
+        log_filter: String = "";
         /// The `host:port` of an OTLP/gRPC collector for spans of traced calls; empty: none. Needs the feature `otlp`.
         otlp_endpoint: String = "";
     }

@@ -77,6 +77,7 @@ pub(super) fn check(config: &Config) -> Checked {
         .map_err(|why| InvalidValue { key: "node.labels", why: format!("is wrong: {why}") })?;
     zones(config)?;
     one_of("node.log", &n.log, &["text", "json"])?;
+    log_filter(&n.log_filter)?;
     n.roles.iter().try_for_each(|role| one_of("node.roles", role, &["meta", "worker", "gateway"]))?;
     Level::parse(&n.admin_permission, None)
         .map_err(|why| InvalidValue { key: "node.admin_permission", why: format!("is wrong: {why}") })?;
@@ -96,6 +97,28 @@ pub(super) fn check(config: &Config) -> Checked {
         no_tilde(key, path)?;
     }
     Ok(())
+}
+
+/// Stricter than `RUST_LOG`, which takes a misspelled level for a target, and then logs nothing else.
+fn log_filter(filter: &str) -> Checked {
+    const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+    let is_target = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphabetic())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "_:-".contains(c))
+    };
+    let is_valid = |part: &str| match part.split_once('=') {
+        Some((target, level)) => is_target(target) && LEVELS.contains(&level),
+        None => LEVELS.contains(&part),
+    };
+    match filter.split(',').find(|part| !filter.is_empty() && !is_valid(part)) {
+        Some(part) => Err(InvalidValue {
+            key: "node.log_filter",
+            why: format!(
+                "has {part:?}; write it like \"info,millet_edge=debug\", with the levels {LEVELS:?}"
+            ),
+        }),
+        None => Ok(()),
+    }
 }
 
 /// The store checks the rest of the URL when the node starts.

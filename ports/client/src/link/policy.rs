@@ -5,7 +5,7 @@ use std::{
     net::IpAddr,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -154,8 +154,37 @@ struct AddressQuota {
     dictionaries: Rate,
 }
 
+/// The parts of [`Settings`] that change while the gateway runs.
+#[derive(Default)]
+pub(crate) struct Limits {
+    connections: AtomicUsize,
+    packets_per_second: AtomicU32,
+    pending_per_address: AtomicU32,
+    failures_per_second: AtomicU32,
+}
+
+impl Limits {
+    pub(crate) fn set(&self, settings: &Settings) {
+        self.connections.store(settings.connections, Relaxed);
+        self.packets_per_second.store(settings.packets_per_second, Relaxed);
+        self.pending_per_address.store(settings.pending_per_address, Relaxed);
+        self.failures_per_second.store(settings.failures_per_second, Relaxed);
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.connections.load(Relaxed)
+    }
+}
+
+/// The time that one use takes of a rate.
+fn cost_at(per_second: &AtomicU32) -> Duration {
+    SECOND / per_second.load(Relaxed).max(1)
+}
+
 pub(crate) struct Policy {
+    /// As they were at the start. `limits` has the current limits.
     pub(crate) settings: Settings,
+    pub(crate) limits: Limits,
     pub(crate) proxies: Proxies,
     pub(crate) bans: RwLock<BannedNetworks>,
     /// The node is about to leave: load balancers are to send nobody here any more.
@@ -187,8 +216,11 @@ impl Policy {
     ) -> Self {
         let addresses = (0..ADDRESSES).map(|_| Mutex::default()).collect();
         let refusals = Reason::ALL.iter().map(|_| AtomicU64::new(0)).collect();
+        let limits = Limits::default();
+        limits.set(&settings);
         Self {
             settings,
+            limits,
             proxies,
             bans: RwLock::default(),
             is_leaving: AtomicBool::new(false),
@@ -244,13 +276,13 @@ impl Policy {
     }
 
     pub(super) fn packet_cost(&self) -> Duration {
-        SECOND / self.settings.packets_per_second.max(1)
+        cost_at(&self.limits.packets_per_second)
     }
 
     /// Counts a connection without a login. False if its address has too many.
     pub(super) fn enter(&self, address: IpAddr) -> bool {
         let mut quota = self.quota(address);
-        let has_room = quota.connections < self.settings.pending_per_address;
+        let has_room = quota.connections < self.limits.pending_per_address.load(Relaxed);
         quota.connections += u32::from(has_room);
         has_room
     }
@@ -268,7 +300,7 @@ impl Policy {
         now: BootTime,
     ) -> Result<(), Reason> {
         let AddressQuota { requests, connections, .. } = &mut *self.quota(address);
-        let cost = SECOND / self.settings.pending_per_address.max(1);
+        let cost = cost_at(&self.limits.pending_per_address);
         requests.allows(now).inspect_err(|_| rate.take(cost * *connections, now.after(limits::BURST)))?;
         requests.take(cost, now);
         Ok(())
@@ -276,9 +308,8 @@ impl Policy {
 
     /// Counts the bytes of a route dictionary before a login: a KiB is as much as a request (E32).
     pub(super) fn may_send_dictionary(&self, address: IpAddr, bytes: usize, now: BootTime) -> bool {
-        let cost = SECOND / self.settings.pending_per_address.max(1)
-            * u32::try_from(bytes).unwrap_or(u32::MAX)
-            / 1024;
+        let cost =
+            cost_at(&self.limits.pending_per_address) * u32::try_from(bytes).unwrap_or(u32::MAX) / 1024;
         let rate = &mut self.quota(address).dictionaries;
         rate.allows(now).map(|()| rate.take(cost, now)).is_ok()
     }
@@ -290,7 +321,7 @@ impl Policy {
 
     /// Counts a call that has chosen its key and has logged nobody in.
     pub(super) fn chose_key(&self, address: IpAddr, now: BootTime) {
-        self.quota(address).keys.take(SECOND / self.settings.failures_per_second.max(1), now);
+        self.quota(address).keys.take(cost_at(&self.limits.failures_per_second), now);
     }
 
     /// Whether the address may show another token or secret.
@@ -300,7 +331,7 @@ impl Policy {
 
     /// Counts a failed authentication against the address.
     pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
-        self.quota(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
+        self.quota(address).failures.take(cost_at(&self.limits.failures_per_second), now);
     }
 
     pub(super) fn claims(&self, token: &str) -> Result<(Token, ExtraClaims), Reason> {

@@ -106,6 +106,7 @@ pub struct Gateway {
     policy: Arc<Policy>,
     /// Of the last node session that had a connection.
     hub: RwLock<Option<Arc<Hub>>>,
+    /// It only counts the connections, because their limit can change.
     connection_permits: Arc<Semaphore>,
     refusal_permits: Arc<Semaphore>,
     is_stopped: AtomicBool,
@@ -121,7 +122,7 @@ impl Gateway {
     pub fn behind(proxies: Proxies, deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
-            connection_permits: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
+            connection_permits: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
             refusal_permits: Arc::new(Semaphore::new(REFUSALS_AT_ONCE)),
             policy: Arc::new(Policy::new(settings, proxies, routes, deps.tokens.clone())),
             deps,
@@ -164,6 +165,8 @@ impl Gateway {
     fn serve(&self, port: Port, from: SocketAddr, webtransport: Option<Upgrade>) {
         let Some(hub) = self.current_hub() else { return self.policy.count(Reason::Busy) };
         let permit = self.connection_permits.clone().try_acquire_owned().ok();
+        let count = Semaphore::MAX_PERMITS - self.connection_permits.available_permits();
+        let permit = permit.filter(|_| count <= self.policy.limits.connections());
         let (secret, now) = (self.deps.entropy.next_u128(), self.deps.clock.boottime());
         let early_refusal = permit.is_none().then_some(Reason::Full);
         let mut link = Link::new(self.policy.clone(), hub.next_id(), from.ip(), secret, early_refusal, now);
@@ -190,6 +193,12 @@ impl Gateway {
             tracing::warn!(route, "a rate names no route of this gateway; write Interface.method");
         }
         self.policy.set_rules(rules);
+    }
+
+    /// Takes the limit of connections and the three rates from `settings`. Connections that are open stay.
+    #[doc(hidden)]
+    pub fn set_limits(&self, settings: &Settings) {
+        self.policy.limits.set(settings);
     }
 
     /// Names the address at which clients reach it, and begins to tell them where to connect. Only the first counts.

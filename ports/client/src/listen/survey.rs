@@ -37,7 +37,7 @@ pub(super) async fn run(gateway: Weak<Gateway>) {
 pub(super) fn load(hub: &Hub) -> Option<(usize, String)> {
     let (policy, count) = (&hub.policy, hub.len());
     let has_room =
-        hub.is_valid() && !policy.is_leaving.load(Ordering::SeqCst) && count < policy.settings.connections;
+        hub.is_valid() && !policy.is_leaving.load(Ordering::SeqCst) && count < policy.limits.connections();
     policy.url.get().filter(|_| has_room).map(|url| (count, url.clone()))
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millet_core::{NodeId, SessionId, ShardId, model::ShardState, offer::Offer, weight};
+use millet_core::{NodeId, SessionId, ShardId, model::ShardState, weight};
 use millet_placement::Ring;
 
 use crate::machine::{Machine, Session, TypeEntry};
@@ -29,14 +29,16 @@ impl Chosen {
         }
         // Only the newest version serves all callers during an upgrade, so it counts more than preferred labels.
         let rank = |session: &SessionId| {
-            let offer = machine.session(*session).map(|s| Offer::of(&s.node, ty));
+            let offer = machine.session(*session).map(|s| machine.offer(s, ty));
             offer.map(|offer| (offer.versions.1, offer.is_preferred))
         };
         let best = sessions.values().filter_map(rank).max();
         sessions.retain(|_, session| rank(session) == best);
         let nodes: Vec<_> = sessions.keys().copied().collect();
-        let weight_of =
-            |node: NodeId| machine.session(sessions[&node]).map_or(weight::DEFAULT, |s| weight::of(&s.node));
+        let weight_of = |node: NodeId| {
+            let offer = machine.session(sessions[&node]).map(|s| machine.offer(s, weight::marker()));
+            offer.map_or(weight::DEFAULT, weight::from_offer)
+        };
         if last.nodes() != nodes || nodes.iter().any(|node| last.weight(*node) != weight_of(*node)) {
             *last = Arc::new(Ring::weighted(&nodes, &weight_of));
         }

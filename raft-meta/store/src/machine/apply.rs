@@ -96,6 +96,11 @@ impl Machine {
         if entry.changes.is_empty() {
             return (reply, None);
         }
+        for change in &mut entry.changes {
+            if let Change::Session(info) = change {
+                self.state.amend(info);
+            }
+        }
         let event = Arc::new(WatchEvent { revision: Revision(index), changes: entry.changes });
         self.recent.push_event(event.clone());
         (reply, Some(event))
@@ -156,7 +161,12 @@ impl State {
             Command::TypeSet { ty, ownership } => self.type_set(entry, ty.id(), ownership),
             Command::Members(step) => self.members(entry.index, step),
             Command::Pin(pinning) => self.pin(entry.index, pinning),
-            Command::Label(labelling) => self.label(entry.index, labelling),
+            Command::Label(labelling) => {
+                let told = self.relabelled(&labelling.node);
+                let reply = self.label(entry.index, labelling);
+                entry.changes.extend(told.filter(|_| reply == Reply::Done));
+                reply
+            }
             Command::Reshard(resharding) => self.reshard(resharding),
         }
     }

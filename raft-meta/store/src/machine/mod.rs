@@ -19,12 +19,13 @@
 //! ```
 //!
 //! - Input and output: `command`, `reply`. Rules: `apply`, `batch`, `decide`, `reshard`.
-//! - Rows: `key`, `lease`, `session`, `shard`, `worker`, `members`, `pins`, `labels`.
+//! - Rows: `key`, `lease`, `session`, `shard`, `worker`, `members`, `pins`, `labels`. `amendments`: labels that change offers.
 //! - `recent`: the watchers' backlog of events. `snapshot`: the encoding. `levels`: feature levels.
 //! - `recover`: a start without the old quorum.
 //!
 //! Raft drives the machine through [`crate::meta_group`].
 
+mod amendments;
 mod apply;
 mod batch;
 mod command;
@@ -266,9 +267,11 @@ impl Machine {
                 Some((entry.row().ty.clone(), ShardId(n), *state))
             })
         });
+        let mut sessions: Vec<_> = self.sessions().map(Session::info).collect();
+        sessions.iter_mut().for_each(|info| self.state.amend(info));
         ViewSnapshot {
             revision: self.revision(),
-            sessions: self.sessions().map(Session::info).collect(),
+            sessions,
             types: self.state.head.types.values().map(|entry| entry.row().clone()).collect(),
             shards: shards.collect(),
         }

@@ -17,7 +17,9 @@ use millet_core::{
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
 use millet_raft_meta::{
     leader::{LeaderClock, Offered, Planner, Renewals, Turn},
-    machine::{Command, FEATURE_LEVEL, Init, LeaseKey, Machine, Op, OpResult, Reply, Resharding, Secret},
+    machine::{
+        Command, FEATURE_LEVEL, Init, Labelling, LeaseKey, Machine, Op, OpResult, Reply, Resharding, Secret,
+    },
 };
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -74,7 +76,16 @@ impl LocalMeta {
 
     /// Begins to change a type's number of shards. The planner does the rest.
     pub(crate) fn reshard(&self, change: Resharding) -> Result<(), String> {
-        match self.apply(&mut self.inner.lock(), Command::Reshard(change)) {
+        self.run(Command::Reshard(change))
+    }
+
+    /// Changes the labels under one name.
+    pub(crate) fn label(&self, labelling: Labelling) -> Result<(), String> {
+        self.run(Command::Label(labelling))
+    }
+
+    fn run(&self, command: Command) -> Result<(), String> {
+        match self.apply(&mut self.inner.lock(), command) {
             Reply::Refused(why) => Err(why),
             _ => Ok(()),
         }

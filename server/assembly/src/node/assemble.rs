@@ -29,7 +29,7 @@ use super::{
     listeners::Listeners,
     parts::{ApiListener, Assembly, Parts, advertised},
     plan::PortPools,
-    rebalance, reminders,
+    rebalance, reload, reminders,
     stores::{MakeLink, Memory, Replicated, Stores},
     trim,
 };
@@ -69,7 +69,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     let mut polled =
         hosting.files.drain(..).map(|file| file.open(&*world.disk)).collect::<Result<Vec<_>, _>>()?;
     let pages = std::mem::take(&mut hosting.pages);
-    let file_statuses = hosting.file_statuses.clone();
+    let (file_statuses, turn_limit) = (hosting.file_statuses.clone(), hosting.turn_limit);
     // A session in memory ends with the process.
     let launcher = launcher.filter(|_| !in_memory);
     let Opened { world, security, mut ports, stores } = match in_memory {
@@ -101,6 +101,8 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     };
     let outside = serve(&assembly, &mut ports, leaving.clone())?;
     let check = start_check(&assembly, outside.clone(), warns);
+    let (settings_files, settings) = reload::start(&assembly, turn_limit);
+    polled.extend(settings_files);
     #[cfg(feature = "cluster")]
     let network = super::network::Network::of(&assembly);
     security.keep_up(&world, stop.clone());
@@ -125,12 +127,13 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     };
     finish.after_joining(&stores, &config, stop.clone()).await?;
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
-    rebalance::start(&world, &config.node, &parts.directory, &parts.runtime, leaving.clone());
+    rebalance::start(&world, settings.clone(), &parts.directory, &parts.runtime, leaving.clone());
     files::keep_up(&world, polled, file_statuses, stop.clone());
     trim::start(&world, leaving.clone());
     tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
         config,
+        settings,
         world,
         addresses,
         directory: parts.directory,

@@ -249,7 +249,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Reads settings from a TOML file and the environment.
+    /// Reads settings from a TOML file and the environment. The node reloads the file when it changes.
     pub fn config_file(self, path: impl AsRef<Path>) -> Result<Self, StartError> {
         Ok(self.config(Config::load(path.as_ref())?))
     }
@@ -411,6 +411,7 @@ impl NodeBuilder {
         let own = labels::parse(&self.config.node.labels).unwrap_or_default();
         while !self.modules.is_empty() {
             let (selector, module) = self.modules.remove(0);
+            self.plan.hosting.module_selectors.push(selector.clone());
             let wrong = |why| BuildError::BadModule { selector: selector.clone(), why };
             if labels::matches(&own, &selector).map_err(wrong)? {
                 self = module(self);

@@ -24,6 +24,21 @@ pub(super) fn budget(node: &NodeSettings) -> Arc<Budget> {
     Budget::new(usize::try_from(node.client_buffer_bytes / 2).unwrap_or(usize::MAX))
 }
 
+/// The settings of a node's gateway.
+pub(super) fn settings(node: &NodeSettings) -> Settings {
+    Settings {
+        origins: node.client_origins.clone(),
+        heartbeat: Duration::from_millis(node.client_heartbeat_ms),
+        connections: match node.client_connections {
+            0 => PortId::Client.row().connections.most(),
+            most => most.try_into().unwrap_or(usize::MAX),
+        },
+        packets_per_second: node.client_packets_per_second.try_into().unwrap_or(u32::MAX),
+        pending_per_address: node.client_pending_per_address.try_into().unwrap_or(u32::MAX),
+        failures_per_second: node.client_failures_per_second.try_into().unwrap_or(u32::MAX),
+    }
+}
+
 /// A node's gateway. Dropping it closes the port and all connections.
 pub(super) struct Clients {
     pub(super) gateway: Arc<Gateway>,
@@ -50,18 +65,7 @@ impl Clients {
             buffers: buffers.clone(),
             streams: streams.clone(),
         };
-        let settings = Settings {
-            origins: node.client_origins.clone(),
-            heartbeat: Duration::from_millis(node.client_heartbeat_ms),
-            connections: match node.client_connections {
-                0 => PortId::Client.row().connections.most(),
-                most => most.try_into().unwrap_or(usize::MAX),
-            },
-            packets_per_second: node.client_packets_per_second.try_into().unwrap_or(u32::MAX),
-            pending_per_address: node.client_pending_per_address.try_into().unwrap_or(u32::MAX),
-            failures_per_second: node.client_failures_per_second.try_into().unwrap_or(u32::MAX),
-        };
-        let gateway = Gateway::behind(proxies(node), deps, settings, routes);
+        let gateway = Gateway::behind(proxies(node), deps, settings(node), routes);
         if !node.client_advertise.is_empty() {
             gateway.advertise(node.client_advertise.clone());
         }

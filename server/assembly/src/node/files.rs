@@ -1,4 +1,4 @@
-//! Files that a node reads again when they change: the application's data files, and a gateway's rules.
+//! Files that a node reads again when they change: the application's data files, a gateway's rules, and the settings.
 //!
 //! A file that cannot be read or parsed stops a start. Later it is logged and shown in the status, and the last good value stays.
 
@@ -74,11 +74,20 @@ pub(super) struct Polled {
     handled: Option<u64>,
     /// The same of the last poll. A change counts when it repeats, because the file may have been half written.
     seen: Option<u64>,
+    /// `apply` logs what it has put in force.
+    logs_itself: bool,
 }
 
 impl Polled {
     pub(super) fn new(path: PathBuf, apply: Apply) -> Self {
-        Self { path, apply, problem: Problem::default(), sha256: String::new(), handled: None, seen: None }
+        let (problem, sha256) = Default::default();
+        Self { path, apply, problem, sha256, handled: None, seen: None, logs_itself: false }
+    }
+
+    /// A settings file. Its `text` is in force already, and it need not be opened.
+    pub(super) fn of_settings(path: PathBuf, text: &str, apply: Apply) -> Self {
+        let (sha256, handled) = (sha256(text.as_bytes()), Some(hash(text.as_bytes())));
+        Self { sha256, handled, seen: handled, logs_itself: true, ..Self::new(path, apply) }
     }
 
     /// Reads it for the first time.
@@ -96,6 +105,7 @@ impl Polled {
         }
         let (problem, file) = (self.take(content).err(), self.path.display());
         match &problem {
+            None if self.logs_itself => {}
             None => tracing::info!(%file, "changed on disk: in force from now on"),
             Some(error) => {
                 tracing::error!(%file, error, "changed on disk, and refused: what was there before stays in force")
@@ -106,11 +116,7 @@ impl Polled {
 
     fn read(&mut self, disk: &dyn Disk) -> Result<Vec<u8>, String> {
         let content = disk.read_at_most(&self.path, FILE_BYTES).map_err(|e| e.to_string());
-        self.seen = content.as_ref().ok().map(|bytes| {
-            let mut hasher = DefaultHasher::new();
-            hasher.write(bytes);
-            hasher.finish()
-        });
+        self.seen = content.as_ref().ok().map(|bytes| hash(bytes));
         content
     }
 
@@ -119,7 +125,7 @@ impl Polled {
         let bytes = content?;
         let text = text::read(&bytes).map_err(|e| format!("it {e}"))?;
         catch_unwind(AssertUnwindSafe(|| (self.apply)(&text))).map_err(|_| "its parser has panicked")??;
-        self.sha256 = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
+        self.sha256 = sha256(&bytes);
         Ok(())
     }
 
@@ -127,6 +133,16 @@ impl Polled {
         let problem = self.problem.read().as_ref().map(|why| why.chars().take(PROBLEM_CHARS).collect());
         FileStatus { path: self.path.display().to_string(), sha256: self.sha256.clone(), problem }
     }
+}
+
+fn hash(bytes: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(bytes);
+    hasher.finish()
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Polls the files until `stop`, and keeps `statuses` current.

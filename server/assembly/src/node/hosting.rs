@@ -21,7 +21,7 @@ use millet_edge::{
     routes::{Codec, Routes},
 };
 use millet_ports::api::{InterfaceError, Interfaces, JsonMethod, KeyOf};
-use millet_runtime::{Grains, Routed, RuntimeBuilder, Site};
+use millet_runtime::{Grains, Limits, Routed, RuntimeBuilder, Site};
 use millet_world::{config::NodeSettings, file_status::FileStatuses};
 
 use super::{StartError, console_page::ConsolePage, files::Polled, shard_hooks::UnboundHook};
@@ -72,6 +72,8 @@ pub(super) struct Hosting {
     pub(super) pages: Vec<ConsolePage>,
     pub(super) files: Vec<Polled>,
     pub(super) file_statuses: FileStatuses,
+    /// The selectors of all modules, also of those that the labels have left out.
+    pub(super) module_selectors: Vec<String>,
     pub(super) terms: Terms,
     pub(super) wants_clients: bool,
     /// The `install` of each crate of system grains that the program has asked for.
@@ -225,22 +227,12 @@ impl Hosting {
             .into_iter()
             .fold(millet_system_grains::data::install(builder), |builder, step| step(builder));
         let only_calls = node.is_gateway() && !node.has_role("worker");
-        let mailbox_bytes = match usize::try_from(node.max_mailbox_bytes).unwrap_or(usize::MAX) {
-            0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
-            bytes => bytes,
-        };
+        let Limits { max_activations, max_memory, mailbox_bytes, slow_turn, turn_limit } =
+            runtime_limits(node, threads, self.turn_limit);
         let builder = builder.build_name(&self.build_name).resource(self.file_statuses);
-        let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
-        let builder = builder.turn_limit(match node.turn_limit_ms {
-            0 => self.turn_limit,
-            ms => Duration::from_millis(ms),
-        });
-        let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
-            labels: node.all_labels(),
-            only_calls,
-            max_activations: (node.max_activations > 0).then_some(node.max_activations),
-            max_memory: (node.max_memory_bytes > 0).then(|| (node.max_memory_bytes, threads.clone())),
-        });
+        let builder = builder.slow_turn(slow_turn).turn_limit(turn_limit).mailbox_bytes(mailbox_bytes);
+        let builder =
+            builder.site(Site { labels: node.all_labels(), only_calls, max_activations, max_memory });
         for (ty, grain) in self.ensured {
             if self.grains.iter().all(|(other, _)| *other != ty) {
                 self.grains.push((ty, grain));
@@ -257,6 +249,27 @@ impl Hosting {
             self.system_grains.insert("reminders", millet_system_grains::reminders::install);
         }
         self.system_grains.values().fold(builder, |builder, install| install(builder))
+    }
+}
+
+/// The runtime's limits. `turn_limit` is the program's, which the setting replaces.
+pub(super) fn runtime_limits(
+    node: &NodeSettings,
+    threads: &Arc<dyn Threads>,
+    turn_limit: Duration,
+) -> Limits {
+    Limits {
+        max_activations: (node.max_activations > 0).then_some(node.max_activations),
+        max_memory: (node.max_memory_bytes > 0).then(|| (node.max_memory_bytes, threads.clone())),
+        mailbox_bytes: match usize::try_from(node.max_mailbox_bytes).unwrap_or(usize::MAX) {
+            0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
+            bytes => bytes,
+        },
+        slow_turn: Duration::from_millis(node.slow_turn_ms),
+        turn_limit: match node.turn_limit_ms {
+            0 => turn_limit,
+            ms => Duration::from_millis(ms),
+        },
     }
 }
 

@@ -5,7 +5,8 @@
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports. `proxied`: the PROXY protocol.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
 //! - `stores`: where its metadata and state live. `database`: PostgreSQL. `named_stores`: all stores, as grains see them.
-//! - `trim`: gives freed memory back. `files`: reloads data files and rules.
+//! - `trim`: gives freed memory back. `files`: polls data files, rules and settings.
+//! - `reload`: puts changed settings in force. `offers`: tells placement of a new weight and new labels.
 //! - `console_page`: a program's page in the console. `shard_hooks`: its hooks for shards.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `opening`: probes while the stores open. `health`: when the node says that it is ready.
@@ -31,6 +32,7 @@ mod listeners;
 mod named_stores;
 #[cfg(feature = "cluster")]
 mod network;
+mod offers;
 #[cfg(feature = "cluster")]
 mod opening;
 #[cfg(feature = "cluster")]
@@ -39,6 +41,7 @@ mod parts;
 mod plan;
 mod proxied;
 mod rebalance;
+mod reload;
 mod reminders;
 mod shard_hooks;
 mod stats;
@@ -94,6 +97,8 @@ const READY_SAY: Duration = Duration::from_secs(5);
 /// Dropping it is a crash: nothing is saved, and its session expires. Leave with [`Node::shutdown`].
 pub struct Node {
     config: Config,
+    /// The settings in force, which follow the node's settings files.
+    settings: tokio::sync::watch::Receiver<Config>,
     world: World,
     addresses: Addresses,
     directory: Arc<Directory>,
@@ -202,9 +207,14 @@ impl Node {
         self.stores.node
     }
 
-    /// The settings in force.
+    /// The settings with which the node has started.
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// The settings in force: those of the start, with the changes that the node has reloaded since.
+    pub fn current_config(&self) -> Config {
+        self.settings.borrow().clone()
     }
 
     /// Where it listens.

@@ -12,7 +12,7 @@ use millet_runtime::{
     commit::sweeps::{Report, Sweeper},
     declared::ManifestJson,
 };
-use millet_world::{World, config::Config};
+use millet_world::{World, config::Config, file_status::AwaitingRestart};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -21,6 +21,7 @@ use super::{
     health,
     hosting::Hosting,
     named_stores::{DEFAULT, NamedStores},
+    offers::Selectors,
     stores::Stores,
 };
 use crate::{
@@ -74,6 +75,7 @@ pub(super) struct Parts {
     pub(super) build: Arc<Build>,
     pub(super) verdict: Verdict,
     pub(super) named: NamedStores,
+    pub(super) selectors: Selectors,
 }
 
 impl Parts {
@@ -98,6 +100,8 @@ impl Parts {
         let (called, views) = (hosting.known(), hosting.views(&interfaces)?);
         let (terms, shard_hooks) = (hosting.terms(), std::mem::take(&mut hosting.shard_hooks));
         let middleware = std::mem::take(&mut hosting.middleware);
+        let modules = std::mem::take(&mut hosting.module_selectors);
+        let builder = builder.resource(AwaitingRestart::default());
         let builder = hosting.install(builder, &config.node, &world.threads, world.spawner.clone(), &streams);
         #[cfg(feature = "cluster")]
         let builder =
@@ -122,6 +126,7 @@ impl Parts {
             api_addr: advertised(&config.node.api_advertise, bound.api),
             types: types.iter().map(|t| t.decl.clone()).chain(offers).collect(),
         };
+        let selectors = Selectors::new(modules, &builder, &info);
         let directory = Directory::knowing(
             Deps {
                 meta: stores.meta.clone(),
@@ -192,6 +197,7 @@ impl Parts {
             build,
             verdict,
             named,
+            selectors,
         })
     }
 

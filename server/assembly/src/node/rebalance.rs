@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use millet_directory::Directory;
 use millet_runtime::{Rebalanced, Runtime};
-use millet_world::{World, config::NodeSettings};
+use millet_world::{World, config::Config};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// Between two rounds. The loads that one has changed are known by then, or nearly.
@@ -13,21 +14,29 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Starts the task. It runs until `end`.
 pub(super) fn start(
     world: &World,
-    node: &NodeSettings,
-    directory: &Directory,
+    mut settings: watch::Receiver<Config>,
+    directory: &Arc<Directory>,
     runtime: &Arc<Runtime>,
     end: CancellationToken,
 ) {
-    if node.rebalance == "off" {
+    let is_on = |config: &Config| config.node.rebalance != "off";
+    // The sender is gone if the settings cannot change.
+    if settings.has_changed().is_err() && !is_on(&settings.borrow()) {
         return;
     }
-    directory.watch_loads();
-    let (most, is_dry_run) = (node.rebalance_moves_per_second, node.rebalance == "dry-run");
-    let runtime = Arc::downgrade(runtime);
+    let (directory, runtime) = (Arc::downgrade(directory), Arc::downgrade(runtime));
     let rounds = async move {
         let mut before = Vec::new();
+        if settings.wait_for(is_on).await.is_err() {
+            return;
+        }
+        directory.upgrade().inspect(|directory| directory.watch_loads());
         loop {
             tokio::time::sleep(EVERY).await;
+            let terms = |config: watch::Ref<'_, Config>| {
+                (config.node.rebalance_moves_per_second, config.node.rebalance == "dry-run")
+            };
+            let Ok((most, is_dry_run)) = settings.wait_for(is_on).await.map(terms) else { return };
             let Some(runtime) = runtime.upgrade() else { return };
             let moves = runtime.rebalance(most, is_dry_run).await;
             // A dry run plans the same again and again.

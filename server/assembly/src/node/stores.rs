@@ -12,6 +12,7 @@ use std::{sync::Arc, time::Duration};
 pub(super) use absent::{Member, Replicated};
 use millet_core::{BoxFuture, MemoryStore, NodeId, store::StateStore};
 use millet_directory::{KeeperLink, Meta};
+use millet_raft_meta::machine::Labelling;
 use millet_world::{World, config::Config};
 #[cfg(feature = "cluster")]
 pub use replicated::{ensure_cluster, init_cluster};
@@ -61,6 +62,9 @@ pub(crate) struct Stores {
 /// Makes the keeper's link, on the keeper's own runtime.
 pub(crate) type MakeLink = Box<dyn FnOnce() -> Arc<dyn KeeperLink> + Send>;
 
+/// Changes labels in the metadata store. After an error the outcome is unknown, and repeating is safe.
+pub(crate) type Labeller = Box<dyn Fn(Labelling) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+
 /// Ends with the cluster's id, once the node knows it.
 pub(crate) type Joining = BoxFuture<'static, Result<(String, MakeLink), StartError>>;
 
@@ -102,6 +106,16 @@ impl Stores {
                 Box::pin(async { Ok((MEMORY.to_owned(), link)) })
             }
             Backend::Replicated(replicated) => replicated.join(world, config),
+        }
+    }
+
+    pub(super) fn labeller(&self, world: &World) -> Labeller {
+        match &self.backend {
+            Backend::Memory(memory) => {
+                let meta = memory.meta.clone();
+                Box::new(move |labelling| Box::pin(std::future::ready(meta.label(labelling))))
+            }
+            Backend::Replicated(replicated) => replicated.labeller(world),
         }
     }
 

@@ -116,3 +116,26 @@ fn a_node_may_have_all_its_labels_replaced_and_the_clusters_last_one_added() {
     let off = keys("a", LABELS_PER_NODE).map(|(key, _)| (key, None));
     assert_eq!(rig.machine.may_label(&of_n1(off.chain(set("b", LABELS_PER_NODE)).collect())), Ok(()));
 }
+
+/// Watchers and the planner see a session's new weight, but its row stays what an older member has.
+#[test]
+fn amended_offers_count_until_their_session_ends_and_are_then_swept() {
+    use millet_core::{model::Change, offer::Offer, weight};
+    let mut rig = rig();
+    let session = rig.open(1, realm().into_iter().chain(weight::declaration(300)).collect());
+    let row = rig.machine.session(session).cloned().expect("it lives");
+    let amend = |offer| Command::Label(Labelling::of_offers(session, &[(weight::marker(), offer)]).unwrap());
+    let light = Offer { is_preferred: true, versions: (1, 7), ..Offer::default() };
+    for (offer, expected) in [(Some(light), 7), (None, 300), (Some(light), 7)] {
+        let event = rig.run_for_event(amend(offer)).1.expect("watchers are told");
+        let [Change::Session(told)] = &event.changes[..] else { panic!("{event:?}") };
+        let resynced = weight::of(&again(&rig.machine).view().sessions[0].node);
+        let planned = weight::from_offer(rig.machine.offer(&row, weight::marker()));
+        assert_eq!([weight::of(&told.node), resynced, planned], [expected; 3]);
+        assert_eq!(rig.machine.session(session), Some(&row));
+    }
+    assert_eq!(crate::leader::sweep(&rig.machine), None);
+    rig.outlive(&[]);
+    rig.run(crate::leader::sweep(&rig.machine).expect("its amendments are left"));
+    assert!(rig.machine.labels().nodes.is_empty());
+}

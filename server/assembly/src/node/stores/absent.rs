@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet_world::{World, config::Config};
 use tonic::service::Routes;
 
-use super::{Joining, Stores};
+use super::{Joining, Labeller, Stores};
 use crate::node::{StartError, database::Checked};
 
 /// This build has no metadata members.
@@ -19,6 +19,8 @@ impl Member {
     pub(crate) fn leases(&self) -> Option<(u64, bool)> {
         match *self {}
     }
+
+    pub(crate) fn set_state_quota(&self, _: u64) {}
 
     pub(crate) async fn step_down(&self) {}
 }
@@ -48,6 +50,10 @@ impl Replicated {
     }
 
     pub(crate) fn join(&self, _: &World, _: &Config) -> Joining {
+        match *self {}
+    }
+
+    pub(crate) fn labeller(&self, _: &World) -> Labeller {
         match *self {}
     }
 

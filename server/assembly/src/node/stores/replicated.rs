@@ -1,13 +1,19 @@
 //! Metadata and state in the Raft members, as one node reaches them: as a member, or beside them. A fresh node serves
 //! before it knows its cluster; `join` waits for that.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use millet_core::{BoxFuture, store::StateStore};
+use millet_proto::admin::LabelChange;
 use millet_raft_meta::{
     EngineKind, Member, MemberError, MemberOptions,
-    client::{ClientOptions, KeeperClient, LinkExchange, MetaClient},
+    client::{ClientOptions, KeeperClient, LinkExchange, MetaClient, SteerClient},
     identity::{DataDir, is_named},
+    machine::Labelling,
 };
 use millet_world::{
     Dial, World,
@@ -15,7 +21,7 @@ use millet_world::{
 };
 use tonic::service::Routes;
 
-use super::{Backend, Joining, MakeLink, Stores};
+use super::{Backend, Joining, Labeller, MakeLink, Stores};
 use crate::{
     adapters::meta::{Clients, ClusterKeeper, ClusterMeta, ClusterStore},
     node::{
@@ -46,6 +52,8 @@ pub(crate) struct Replicated {
     /// The members' addresses.
     members: Vec<String>,
     links: Arc<LinkExchange>,
+    /// The cluster's id, once the node knows it.
+    cluster: Arc<OnceLock<String>>,
 }
 
 impl Replicated {
@@ -71,7 +79,8 @@ impl Replicated {
         let clients = Arc::<Clients>::default();
         let (meta, store) = (Arc::new(ClusterMeta(clients.clone())), Arc::new(ClusterStore(clients.clone())));
         let is_member = member.as_ref().is_some_and(|member| member.membership().is_some());
-        let replicated = Self { member, _data_dir, clients, members, links: Arc::default() };
+        let replicated =
+            Self { member, _data_dir, clients, members, links: Arc::default(), cluster: Arc::default() };
         let database = database.map(|checked| checked.open(store.clone(), is_member)).transpose();
         let database = database.inspect_err(|_| replicated.abandon(world))?;
         let store = database.as_ref().map_or(store as Arc<dyn StateStore>, Postgres::store);
@@ -101,7 +110,7 @@ impl Replicated {
     pub(crate) fn join(&self, world: &World, config: &Config) -> Joining {
         let (world, members, clients) = (world.clone(), self.members.clone(), self.clients.clone());
         let (member, alone, name) = (self.member.clone(), config.is_alone(), config.cluster.id.clone());
-        let links = self.links.clone();
+        let (links, known) = (self.links.clone(), self.cluster.clone());
         Box::pin(async move {
             let cluster = match member {
                 Some(member) => {
@@ -114,11 +123,26 @@ impl Replicated {
             };
             let options = options(&world, cluster.clone(), members);
             clients.join(&options);
+            known.get_or_init(|| cluster.clone());
             let link: MakeLink = Box::new(move || {
                 let client = KeeperClient::new(&options.cluster, &options.members, options.dial);
                 Arc::new(ClusterKeeper(client.reporting(links)))
             });
             Ok((cluster, link))
+        })
+    }
+
+    /// It connects for each change, because those are rare.
+    pub(crate) fn labeller(&self, world: &World) -> Labeller {
+        let (members, cluster) = (self.members.clone(), self.cluster.clone());
+        let dial = Dial::new(world.net.clone()).or_failing();
+        Box::new(move |Labelling { node, changes }| {
+            let client = cluster.get().map(|cluster| SteerClient::new(cluster, &members, dial.clone()));
+            let changes = changes.into_iter().map(|(key, value)| LabelChange { key, value }).collect();
+            Box::pin(async move {
+                let client = client.ok_or("this node belongs to no cluster yet")?;
+                client.label(node, changes, false).await.map_err(|e| e.to_string())
+            })
         })
     }
 
