@@ -145,6 +145,34 @@ async fn p5_after_the_loss_of_all_disks_a_new_cluster_adopts_every_state_and_rem
     .await;
 }
 
+/// As docs/operate/cluster-is-gone.md advises.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_adopts_a_database_that_is_recovered_to_a_time() {
+    let Some(server) = Server::start_archiving() else { return };
+    let dir = tempfile::tempdir().expect("a folder");
+    let on = |disk: &str, server: &Server| node(config(&dir.path().join(disk), &server.url()));
+    let old = start(|| on("old", &server)).await;
+    let formed = Instant::now();
+    let add = async |node: &Node, key: u64, n: u64| {
+        total(node, key).await;
+        node.get::<CounterService>(key).add(n).await.expect("saved")
+    };
+    add(&old, 1, 1).await;
+    let backup = server.base_backup();
+    add(&old, 1, 2).await;
+    let target = server.admin("select clock_timestamp()");
+    assert_eq!([add(&old, 1, 4).await, add(&old, 2, 8).await], [7, 8]);
+    old.shutdown().await;
+
+    let recovered = server.recover(backup, &target);
+    until("a new cluster gets a higher generation", || formed.elapsed().as_secs() > 0, LIMIT);
+    let new = start(|| on("new", &recovered)).await;
+    let database = new.database().expect("set");
+    until_ok("it adopts", async || database.adopt(&database.status().await.owner).await, LIMIT).await;
+    assert_eq!([total(&new, 1).await, total(&new, 2).await], [3, 0]);
+    assert_eq!(add(&new, 1, 16).await, 19);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mistake_stops_the_start_and_a_database_that_is_down_stops_only_its_own_grains() {
     let Some(mut server) = Server::start() else { return };

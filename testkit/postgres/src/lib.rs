@@ -42,6 +42,9 @@ pub struct Server {
     home: Home,
 }
 
+/// A copy of a server's files, from which it can be recovered to a later time.
+pub struct BaseBackup(Home);
+
 /// PgBouncer in transaction mode, which resets a server connection after each transaction.
 pub struct Bouncer {
     daemon: Option<Daemon>,
@@ -73,6 +76,11 @@ impl Server {
             format!("create role millet login password '{VERIFIER}'; create database millet owner millet");
         fed(&mut server.psql_as("postgres", "postgres"), &setup).expect("a superuser may");
         Some(server)
+    }
+
+    /// As [`Server::start`], with an archive of its write-ahead log, for [`Server::recover`].
+    pub fn start_archiving() -> Option<Self> {
+        Self::start_with(&["archive_mode=on", "archive_command='mkdir -p ../wal && cp %p ../wal/%f'"])
     }
 
     /// The URL of the role `millet`, with its password and without parameters.
@@ -148,12 +156,37 @@ impl Server {
         self.restart();
     }
 
-    /// Starts a replica, and waits until it follows.
-    pub fn replica(&self, replication: Replication) -> Self {
+    /// Runs `pg_basebackup`.
+    pub fn base_backup(&self) -> BaseBackup {
         let (home, (host, port)) = (Home::new(), split(&self.address));
         let options =
             ["-D", "data", "-U", "postgres", "-h", host, "-p", port, "-c", "fast", "-X", "fetch", "-N"];
         said(home.command("pg_basebackup").args(options)).expect("the primary runs");
+        BaseBackup(home)
+    }
+
+    /// Kills it and deletes its files. Returns a new primary, recovered from the backup and the archived log up to a
+    /// time such as `clock_timestamp()` returns. There must be a commit after that time.
+    pub fn recover(mut self, BaseBackup(home): BaseBackup, time: &str) -> Self {
+        let last = self.admin("select pg_walfile_name(pg_switch_wal())");
+        self.until(&format!("select last_archived_wal >= '{last}' from pg_stat_archiver"));
+        self.kill();
+        fs::remove_dir_all(self.home.path("data")).expect("it is down");
+        let settings = format!(
+            "archive_mode=off\nrestore_command='cp {}/%f %p'\nrecovery_target_time='{time}'\n\
+             recovery_target_action=promote\n",
+            self.home.path("wal").display()
+        );
+        home.write("data/postgresql.auto.conf", &settings);
+        home.write("data/recovery.signal", "");
+        let recovered = Self::run(home);
+        recovered.until("select not pg_is_in_recovery()");
+        recovered
+    }
+
+    /// Starts a replica, and waits until it follows.
+    pub fn replica(&self, replication: Replication) -> Self {
+        let (BaseBackup(home), (host, port)) = (self.base_backup(), split(&self.address));
         let name = format!("{replication:?}").to_lowercase();
         let primary =
             format!("primary_conninfo='host={host} port={port} user=postgres application_name={name}'\n");
