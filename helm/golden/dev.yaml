@@ -24,6 +24,68 @@ spec:
       from:
         - podSelector: { matchLabels: {app.kubernetes.io/name: millet, app.kubernetes.io/instance: game } }
     - ports: [{ port: api }]
+---
+# Source: millet/templates/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: game-millet-archive
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: millet
+      app.kubernetes.io/instance: game
+      app.kubernetes.io/component: archive
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: metrics }]
+      from:
+        - podSelector: { matchLabels: {app.kubernetes.io/name: millet, app.kubernetes.io/instance: game } }
+
+---
+# Source: millet/templates/settings.yaml
+# Settings that nodes reload. No pod has a checksum of them, so a change restarts none.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: game-millet-settings
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+data:
+  node.toml: |
+    [node]
+
+---
+# Source: millet/templates/archive.yaml
+# For Prometheus.
+apiVersion: v1
+kind: Service
+metadata:
+  name: game-millet-archive
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+    app.kubernetes.io/component: archive
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/component: archive
+  ports: [{ name: metrics, port: 7405, targetPort: metrics }]
 
 ---
 # Source: millet/templates/services.yaml
@@ -89,6 +151,92 @@ spec:
     millet/node: "true"
   ports: [{ name: admin, port: 7402, targetPort: admin }]
 
+---
+# Source: millet/templates/archive.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: game-millet-archive
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+spec:
+  replicas: 1
+  strategy:
+    # The old pod goes first, because the volume may serve only one machine.
+    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: millet
+      app.kubernetes.io/instance: game
+      app.kubernetes.io/component: archive
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: archive
+        app.kubernetes.io/instance: game
+        app.kubernetes.io/name: millet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - command:
+        - milletctl
+        - --admin
+        - game-millet-0.game-millet-peers.play.svc.cluster.local:7402
+        - archive
+        - run
+        - /archive
+        - --keep
+        - 7d
+        - --base-every
+        - 24h
+        - --metrics-listen
+        - 0.0.0.0:7405
+        - --recipient
+        - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
+        image: millet-realm:0.1.3
+        imagePullPolicy: IfNotPresent
+        name: archive
+        ports:
+        - containerPort: 7405
+          name: metrics
+        readinessProbe:
+          httpGet:
+            path: /metrics
+            port: metrics
+          timeoutSeconds: 3
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 100m
+            memory: 128Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /archive
+          name: archive
+      enableServiceLinks: false
+      restartPolicy: Always
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      volumes:
+      - name: archive
+        persistentVolumeClaim:
+          claimName: far
 ---
 # Source: millet/templates/members.yaml
 apiVersion: apps/v1
@@ -174,6 +322,7 @@ spec:
             - { name: MILLET_NODE_ADMIN_PERMISSION, value: operate }
             - { name: MILLET_NODE_LAME_DUCK_MS, value: "5000" }
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
+            - { name: MILLET_SETTINGS_FILE, value: /millet-settings/node.toml }
             - { name: MILLET_NODE_LOG, value: "json" }
             - { name: MILLET_SECURITY_ALLOW_PLAINTEXT, value: "true" }
             - name: MILLET_NODE_LABELS
@@ -205,7 +354,11 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: millet-settings, mountPath: /millet-settings, readOnly: true }
       volumes:
+        - configMap:
+            name: game-millet-settings
+          name: millet-settings
         - emptyDir: {}
           name: data
 
@@ -296,6 +449,8 @@ spec:
             - /backups
             - --keep
             - "7"
+            - --recipient
+            - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
             image: millet-realm:0.1.3
             imagePullPolicy: IfNotPresent
             name: backup

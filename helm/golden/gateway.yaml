@@ -87,6 +87,25 @@ data:
   game-millet.players.json: "{\"graphTooltip\":1,\"links\":[{\"includeVars\":true,\"keepTime\":true,\"tags\":[\"millet-486d501b4960\"],\"title\":\"Boards\",\"type\":\"dashboards\"}],\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":0},\"id\":1,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(millet_client_sessions{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Clients logged in\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":0},\"id\":2,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"count(millet_client_sessions{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}) or vector(0)\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Gateways\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":0},\"id\":3,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_client_logins_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\",kind=\\\"login\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Logins\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":0},\"id\":4,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_client_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Calls from clients\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":0},\"id\":5,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_client_messages_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Messages to clients\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Within the chosen time range.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":0},\"id\":6,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"round(sum(increase(millet_client_gaps_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__range])))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Gaps\",\"type\":\"stat\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":4},\"id\":100,\"panels\":[],\"title\":\"Sessions\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":101,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_client_sessions{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Clients by gateway\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Many resumes follow the loss of a gateway.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":102,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind) (rate(millet_client_logins_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"}],\"title\":\"Logins and resumes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"None\",\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":103,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (reason) (rate(millet_client_refusals_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\",reason=~\\\"closed|logged_out|moved|replaced|leaving|heartbeat|kicked\\\"}[$__rate_interval])) \\u003e 0\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Disconnects\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":200,\"panels\":[],\"title\":\"Traffic\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":14},\"id\":201,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(millet_client_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Calls by gateway\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":14},\"id\":202,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(millet_client_messages_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Messages by gateway\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Each use may take half of node.client_buffer_bytes.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":14},\"id\":203,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (use) (millet_client_buffer_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{use}}\",\"refId\":\"A\"}],\"title\":\"Buffers of the fullest node\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":300,\"panels\":[],\"title\":\"Refusals and losses\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"docs/operate/clients.md says what to look at.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"None\",\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":301,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (reason) (rate(millet_client_refusals_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\",reason=~\\\"full|memory|busy|crowded|middleware_failed|no_reply|answer_too_large\\\"}[$__rate_interval])) \\u003e 0\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Refusals caused by the server\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"docs/clients/protocol.md lists the reasons.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"None\",\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":302,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (reason) (rate(millet_client_refusals_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\",reason!~\\\"full|memory|busy|crowded|middleware_failed|no_reply|answer_too_large|closed|logged_out|moved|replaced|leaving|heartbeat|kicked\\\"}[$__rate_interval])) \\u003e 0\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Other refusals\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"A gap means that a client has missed messages that were no longer kept.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":303,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (cause) (rate(millet_confirmed_pushes_missed_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"confirmed pushes {{cause}}\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_client_gaps_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"gaps\",\"refId\":\"B\"}],\"title\":\"Missed messages\",\"type\":\"timeseries\"}],\"refresh\":\"10s\",\"schemaVersion\":39,\"tags\":[\"millet-486d501b4960\"],\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"Millet: game-millet - Players\",\"uid\":\"millet-486d501b4960-players\"}"
 
 ---
+# Source: millet/templates/settings.yaml
+# Settings that nodes reload. No pod has a checksum of them, so a change restarts none.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: game-millet-settings
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+data:
+  node.toml: |
+    [node]
+  gateway.toml: |
+    [node]
+
+---
 # Source: millet/templates/gateway.yaml
 # For clients: WebSocket and TCP on one port.
 apiVersion: v1
@@ -280,6 +299,7 @@ spec:
             - { name: MILLET_NODE_ADMIN_PERMISSION, value: view }
             - { name: MILLET_NODE_LAME_DUCK_MS, value: "5000" }
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
+            - { name: MILLET_SETTINGS_FILE, value: /millet-settings/gateway.toml }
             - { name: MILLET_NODE_CLIENT_MOVE_MS, value: "12000" }
             - { name: MILLET_NODE_LOG, value: "json" }
             - { name: MILLET_SECURITY_CA_FILE, value: /tls/ca.crt }
@@ -320,10 +340,14 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: millet-settings, mountPath: /millet-settings, readOnly: true }
             - { name: tls, mountPath: /tls, readOnly: true }
             - { name: client-jwt, mountPath: /client-jwt, readOnly: true }
             - { name: client-tls, mountPath: /client-tls, readOnly: true }
       volumes:
+        - configMap:
+            name: game-millet-settings
+          name: millet-settings
         - emptyDir: {}
           name: data
         - name: tls
@@ -423,6 +447,7 @@ spec:
             - { name: MILLET_NODE_ADMIN_PERMISSION, value: view }
             - { name: MILLET_NODE_LAME_DUCK_MS, value: "5000" }
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
+            - { name: MILLET_SETTINGS_FILE, value: /millet-settings/node.toml }
             - { name: MILLET_NODE_LOG, value: "json" }
             - { name: MILLET_SECURITY_CA_FILE, value: /tls/ca.crt }
             - { name: MILLET_SECURITY_CERT_FILE, value: /tls/tls.crt }
@@ -456,8 +481,12 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: millet-settings, mountPath: /millet-settings, readOnly: true }
             - { name: tls, mountPath: /tls, readOnly: true }
       volumes:
+        - configMap:
+            name: game-millet-settings
+          name: millet-settings
         - name: tls
           secret:
             defaultMode: 288

@@ -47,6 +47,23 @@ spec:
       app.kubernetes.io/component: member
 
 ---
+# Source: millet/templates/settings.yaml
+# Settings that nodes reload. No pod has a checksum of them, so a change restarts none.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: game-millet-settings
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.3"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.3
+data:
+  node.toml: |
+    [node]
+
+---
 # Source: millet/templates/services.yaml
 # Gives every node a name of its own, also before it is ready: they find one another by it.
 apiVersion: v1
@@ -195,6 +212,7 @@ spec:
             - { name: MILLET_NODE_ADMIN_PERMISSION, value: view }
             - { name: MILLET_NODE_LAME_DUCK_MS, value: "5000" }
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
+            - { name: MILLET_SETTINGS_FILE, value: /millet-settings/node.toml }
             - { name: MILLET_NODE_LOG, value: "json" }
             - { name: MILLET_SECURITY_CA_FILE, value: /tls/ca.crt }
             - { name: MILLET_SECURITY_CERT_FILE, value: /tls/tls.crt }
@@ -227,8 +245,12 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: millet-settings, mountPath: /millet-settings, readOnly: true }
             - { name: tls, mountPath: /tls, readOnly: true }
       volumes:
+        - configMap:
+            name: game-millet-settings
+          name: millet-settings
         - name: tls
           secret:
             defaultMode: 288

@@ -132,9 +132,37 @@ backup:
   storageClass: ""
   # Your own PersistentVolumeClaim, instead of that volume.
   existingClaim: ""
+  # Public keys (`age1…`, from `milletctl archive keygen`) to encrypt the backups to. Empty: they are not encrypted.
+  recipients: []
   # CPU and memory of a run.
   resources:
     requests: { cpu: 100m, memory: 64Mi }
+    limits: { memory: 256Mi }
+
+archive:
+  # A Deployment that copies every commit of the built-in store to an archive (docs/operate/archive.md). It needs the permission `operate`.
+  enabled: false
+  # Where to: `s3://BUCKET/PREFIX`, at S3 or a compatible service.
+  url: ""
+  # Instead of `url`: your own PersistentVolumeClaim, on storage that outlives the cluster. It must lack the label `app.kubernetes.io/instance`, by which a restore deletes volumes.
+  existingClaim: ""
+  # Public keys (`age1…`, from `milletctl archive keygen`) to encrypt the archive to. Each one's private key can restore it.
+  recipients: []
+  # Instead of `recipients`: no encryption. Whoever reads the archive then reads all data.
+  unencrypted: false
+  # How far back a restore can go: a number with `m`, `h` or `d`.
+  keep: 7d
+  # How often it writes a base, which is a whole copy. With `monitoring.rules`, an alert fires at twice that age.
+  baseEvery: 24h
+  # A secret whose keys become the archiver's environment: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT`. After a change, restart the archiver.
+  secret: ""
+  # More environment, as EnvVars.
+  env: []
+  # Your own ServiceAccount for the archiver, to reach the bucket by web identity.
+  serviceAccount: ""
+  # CPU and memory of the archiver. It needs no disk.
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
     limits: { memory: 256Mi }
 
 postgres:
@@ -160,7 +188,7 @@ shutdown:
 config:
   # Settings of the section `cluster` (docs/config.md), the same for all pods, for example `session_ttl_ms: 6000`, or `leader_zone: eu-west-1a`.
   cluster: {}
-  # Settings of the section `node` that the chart does not make itself, for example `log: json`.
+  # Settings of the section `node` that the chart does not make itself, for example `log: json`. Those that reload, such as `log_filter: debug`, restart no pod, except `weight`.
   node: { log: json }
 
 tls:
@@ -187,7 +215,7 @@ auth:
   jwtAudience: ""
   # Tokens without that claim count as well: while `jwtAudience` is introduced.
   jwtAudienceOptional: false
-  # Where callers need tokens: a secret whose key `token` is one with the role `operate`. The check before an upgrade, backups and `helm test` show it.
+  # Where callers need tokens: a secret whose key `token` is one with the role `operate`. The check before an upgrade, backups, the archiver and `helm test` show it.
   toolsSecret: ""
   # What callers of the admin port may do without a token: `none`, `metrics`, `view`, `operate` or `destroy`.
   adminPermission: view
@@ -201,7 +229,7 @@ service:
 networkPolicy:
   # Lets pods of this release alone reach the ports for nodes and administrators.
   enabled: true
-  # Who else may reach the admin port, as NetworkPolicyPeers: Prometheus, for example.
+  # Who else may reach the admin port and the archiver's metrics, as NetworkPolicyPeers: Prometheus, for example.
   adminFrom: []
   # Who may reach the port for callers; empty: everybody.
   apiFrom: []

@@ -381,3 +381,22 @@
   says: No backup is known to have succeeded in the last BACKUP_HOURS h.
   page: backups
   section: the-last-backup-is-too-old
+
+# The archive. ARCHIVER selects the archiver's metrics, and BASE_SECONDS is archive.baseEvery.
+# During an upgrade two archivers run, and the better one counts.
+- alert: MilletArchiveBehind
+  needs: archive
+  expr: min(millet_archive_lag_seconds{ARCHIVER}) > 60 or absent(millet_archive_lag_seconds{ARCHIVER})
+  for: 5m
+  severity: warning
+  says: The archive is over a minute behind, or no archiver answers.
+  page: archive
+  section: the-archive-is-behind
+- alert: MilletArchiveGap
+  needs: archive
+  expr: max(millet_archive_restorable{ARCHIVER}) == 0 or min(millet_archive_base_age_seconds{ARCHIVER}) > 2 * BASE_SECONDS
+  for: 15m
+  severity: warning
+  says: The archive cannot restore the newest moment, or its next base is overdue.
+  page: archive
+  section: the-archive-has-a-gap

@@ -1,8 +1,7 @@
 {{- with include "millet.backup" . | fromJson }}
 {{- $name := printf "%s-backup" (include "millet.fullname" $) }}
-{{- /* Not the admin service: it also leads to workers and gateways, which make no backups. */}}
-{{- $members := include "millet.members" $ | replace (printf ":%s" (include "millet.port" "peer")) (printf ":%s" (include "millet.port" "admin")) }}
-{{- $command := concat (include "millet.ctl" $ | fromJsonArray) (list "--admin" $members "meta" "backup" "/backups" "--keep" (int .keep | toString)) }}
+{{- $command := concat (include "millet.backup.ctl" $ | fromJsonArray) (list "meta" "backup" "/backups" "--keep" (int .keep | toString)) }}
+{{- range .recipients }}{{ $command = concat $command (list "--recipient" .) }}{{ end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:

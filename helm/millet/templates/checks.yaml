@@ -90,16 +90,53 @@
 {{- fail "postgres.url has a password, which every reader of the pods would see; use postgres.passwordSecret or postgres.urlSecret" }}
 {{- end }}
 {{- end }}
-{{- with include "millet.backup" . | fromJson }}
+{{- $backup := include "millet.backup" . | fromJson }}
+{{- $archive := include "millet.archive" . | fromJson }}
+{{- range $key, $writer := dict "backup" $backup "archive" $archive }}
+{{- if $writer }}
+{{- $needs := ternary "backups need" "the archiver needs" (eq $key "backup") }}
 {{- if or $v.auth.tokensSecret $v.auth.jwtSecret }}
 {{- if not $v.auth.toolsSecret }}
-{{- fail "backups need a token, and auth.toolsSecret is empty; name a secret whose key `token` is one with the role operate" }}
+{{- fail (printf "%s a token, and auth.toolsSecret is empty; name a secret whose key `token` is one with the role operate" $needs) }}
 {{- end }}
 {{- else if not (has $v.auth.adminPermission (list "operate" "destroy")) }}
-{{- fail "backups need the permission operate; set auth.tokensSecret and auth.toolsSecret, or give it to everybody who reaches the admin port with auth.adminPermission=operate" }}
+{{- fail (printf "%s the permission operate; set auth.tokensSecret and auth.toolsSecret, or give it to everybody who reaches the admin port with auth.adminPermission=operate" $needs) }}
 {{- else if and $v.auth.toolsSecret (not $v.tls.enabled) }}
-{{- fail "backups would fail, since milletctl sends no token in plaintext; set tls.enabled=true, or no auth.toolsSecret" }}
+{{- fail (printf "the %s would fail, since milletctl sends no token in plaintext; set tls.enabled=true, or no auth.toolsSecret" $key) }}
 {{- end }}
+{{- /* The schema would print a private key that was put here by mistake. */}}
+{{- range $i, $recipient := $writer.recipients }}
+{{- if contains "AGE-SECRET-KEY" (upper $recipient) }}
+{{- fail (printf "%s.recipients[%d] is a private key, which must stay outside the cluster; write the public key, age1…" $key $i) }}
+{{- else if not (regexMatch "^age1[02-9ac-hj-np-z]{58}$" $recipient) }}
+{{- fail (printf "%s.recipients[%d] is not a public key of age; write the age1… that `milletctl archive keygen` prints" $key $i) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $archive }}
+{{- if or ($v.postgres).url ($v.postgres).urlSecret }}
+{{- fail "the archive would not hold the state in PostgreSQL; set archive.enabled=false, and use the database's own point-in-time recovery (docs/operate/cluster-is-gone.md)" }}
+{{- end }}
+{{- if and .url .existingClaim }}
+{{- fail "archive.url and archive.existingClaim both name the archive; set one of them" }}
+{{- else if not (or .url .existingClaim) }}
+{{- fail "archive.url is empty; write s3://BUCKET/PREFIX, or name a volume in archive.existingClaim" }}
+{{- else if and .url (not (regexMatch "^s3://[^/:@?]+(/.*)?$" .url)) }}
+{{- fail "archive.url is not s3://BUCKET/PREFIX; put the endpoint and credentials into archive.secret, or name a folder's volume in archive.existingClaim" }}
+{{- end }}
+{{- if and .recipients .unencrypted }}
+{{- fail "archive.unencrypted is true, so archive.recipients would not be used; set one of them" }}
+{{- else if not (or .recipients .unencrypted) }}
+{{- fail "archive.recipients is empty; list a public key from `milletctl archive keygen`, or say archive.unencrypted=true" }}
+{{- end }}
+{{- range .env }}
+{{- if and .value (has .name (list "AWS_SECRET_ACCESS_KEY" "AWS_SESSION_TOKEN")) }}
+{{- fail (printf "archive.env has %s, which every reader of the pods would see; put it into the secret that archive.secret names" .name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $backup }}
 {{- range $key, $value := pick . "keep" "maxAgeHours" "timeoutMinutes" }}
 {{- if lt (int $value) 1 }}
 {{- fail (printf "backup.%s is %v; set 1 or more, or backup.enabled=false" $key $value) }}

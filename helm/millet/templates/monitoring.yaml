@@ -9,11 +9,14 @@
 {{- $postgres := .Values.postgres | default dict }}
 {{- $backup := include "millet.backup" . | fromJson }}
 {{- $cronJob := printf "namespace=%q,cronjob=%q" .Release.Namespace (printf "%s-backup" $name) }}
-{{- $features := dict "backup" $backup "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
+{{- $archive := include "millet.archive" . | fromJson }}
+{{- $archiver := printf "namespace=%q,service=%q" .Release.Namespace (printf "%s-archive" $name) }}
+{{- $baseSeconds := include "millet.archive.seconds" ($archive.baseEvery | default "0h") }}
+{{- $features := dict "archive" $archive "backup" $backup "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
 {{- $heartbeat := ((.Values.config).cluster).heartbeat_ms | default 100 | int64 | toString }}
 {{- $files := dict }}
 {{- range $path, $_ := .Files.Glob "files/**.yaml" }}
-{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "HEARTBEAT_MS" $heartbeat | replace "BACKUP_HOURS" (int $backup.maxAgeHours | toString) | replace "BACKUP_JOB" $cronJob | replace "SEL" $select | set $files $path }}
+{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "HEARTBEAT_MS" $heartbeat | replace "BACKUP_HOURS" (int $backup.maxAgeHours | toString) | replace "BACKUP_JOB" $cronJob | replace "ARCHIVER" $archiver | replace "BASE_SECONDS" $baseSeconds | replace "SEL" $select | set $files $path }}
 {{- end }}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}
@@ -41,6 +44,20 @@ spec:
       {{- with .tokenSecret }}
       authorization: { credentials: { name: {{ . }}, key: token } }
       {{- end }}
+{{- if $archive }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}-archive
+  labels:
+    {{- include "millet.labels" $ | nindent 4 }}
+    {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- include "millet.archive.selector" $ | nindent 6 }}
+  endpoints: [{ port: metrics, path: /metrics }]
+{{- end }}
 {{- end }}
 {{- if .rules }}
 ---

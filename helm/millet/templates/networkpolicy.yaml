@@ -36,5 +36,22 @@ spec:
     {{- end }}
     {{- end }}
     {{- end }}
+{{- if include "millet.archive" $ | fromJson }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "millet.fullname" $ }}-archive
+  labels: {{- include "millet.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "millet.archive.selector" $ | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: metrics }]
+      from:
+        - {{ $own }}
+        {{- with .adminFrom }}{{ toYaml . | nindent 8 }}{{ end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -6,7 +6,11 @@ use std::{path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{release::Release, render::BACKUP, sets::templates};
+use super::{
+    release::Release,
+    render::{ARCHIVE, BACKUP},
+    sets::templates,
+};
 use crate::{control_plane::Cluster, skew};
 
 /// What the autoscaler or a controller does is done by then.
@@ -184,14 +188,17 @@ fn values_of_the_published_chart_are_reused(release: &Release<'_>, old: &str) ->
     ensure!(replicas(release, "game-millet-gateway")? == 2, "there are not two gateways");
     ensure!(templates(release)?.starts_with(&members), "turning gateways on restarts the members");
     let values = format!(
-        "{BACKUP},monitoring.rules=true,gateway.enabled=true,gateway.autoscaling.enabled=true,\
+        "{BACKUP},{ARCHIVE},monitoring.rules=true,gateway.enabled=true,gateway.autoscaling.enabled=true,\
          gateway.service.type=NodePort"
     );
     reuse(&values)?;
     let reused = release.helm(&["get", "manifest", "game"])?;
     upgrade(release, &values)?;
     let is_same = release.helm(&["get", "manifest", "game"])? == reused;
-    ensure!(is_same, "values.yaml has a default that reused values lack; see _gateway.tpl and _backup.tpl");
+    ensure!(
+        is_same,
+        "values.yaml has a default that reused values lack; see the defaults in templates/_*.tpl"
+    );
     Ok(())
 }
 

@@ -24,6 +24,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use millet_process::{said, succeeds};
 
+pub use queries::ARCHIVER_SERIES;
 use render::Helm;
 
 use crate::{

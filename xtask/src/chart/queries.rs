@@ -14,6 +14,11 @@ pub const SELECTOR: &str = r#"namespace="play",service="game-millet-admin""#;
 const BACKUP_SELECTOR: &str = r#"namespace="play",cronjob="game-millet-backup""#;
 /// The series of kube-state-metrics that queries may name.
 const CRON_JOB_SERIES: [&str; 2] = ["kube_cronjob_created", "kube_cronjob_status_last_successful_time"];
+/// What `ARCHIVER` becomes.
+const ARCHIVER_SELECTOR: &str = r#"namespace="play",service="game-millet-archive""#;
+/// The archiver's series that queries may name. `cargo xtask kubernetes` reads each from a running archiver.
+pub const ARCHIVER_SERIES: [&str; 3] =
+    ["millet_archive_lag_seconds", "millet_archive_restorable", "millet_archive_base_age_seconds"];
 /// Words that a list of labels follows.
 const GROUPINGS: [&str; 4] = ["by", "without", "on", "ignoring"];
 /// The metric that follows this only selects pods, so its other labels do not matter.
@@ -41,7 +46,8 @@ impl Metrics {
             reasons.context("protocol.md has no reasons")?.lines().filter(|line| line.starts_with("| `"));
         let refusals = metrics.0.get_mut("millet_client_refusals_total").context("no metric of refusals")?;
         refusals.words = rows.filter_map(|row| words(row).next()).collect();
-        metrics.0.extend(CRON_JOB_SERIES.map(|name| (name.to_owned(), Series::default())));
+        let others = CRON_JOB_SERIES.into_iter().chain(ARCHIVER_SERIES);
+        metrics.0.extend(others.map(|name| (name.to_owned(), Series::default())));
         Ok(metrics)
     }
 
@@ -124,7 +130,13 @@ impl Series {
 
 /// The labels that select this release's series of a metric.
 pub fn selector(metric: &str) -> &'static str {
-    if CRON_JOB_SERIES.contains(&metric) { BACKUP_SELECTOR } else { SELECTOR }
+    if CRON_JOB_SERIES.contains(&metric) {
+        BACKUP_SELECTOR
+    } else if ARCHIVER_SERIES.contains(&metric) {
+        ARCHIVER_SELECTOR
+    } else {
+        SELECTOR
+    }
 }
 
 fn is_word(c: char) -> bool {

@@ -9,6 +9,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 /// Turns backups on where there are no tokens.
 pub const BACKUP: &str = "backup.enabled=true,auth.adminPermission=operate";
+/// Turns the archiver on where there are no tokens.
+pub const ARCHIVE: &str =
+    "archive.enabled=true,archive.url=s3://saves/game,archive.unencrypted=true,auth.adminPermission=operate";
 
 /// Names of renders, and the values that differ from the defaults. The CA that helm makes differs every time, so that
 /// certificates come from elsewhere here.
@@ -48,6 +51,10 @@ pub const MATRIX: &[(&str, &[&str])] = &[
             "tls.enabled=false",
             BACKUP,
             "backup.existingClaim=own",
+            "backup.recipients={age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p}",
+            "archive.enabled=true",
+            "archive.existingClaim=far",
+            "archive.recipients={age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p}",
             "pod.env[0].name=MILLET_NODE_LABELS",
             "pod.env[0].value=zone=a",
         ],
@@ -80,6 +87,7 @@ pub const MONITORED: &[&str] = &[
     "monitoring.rules=true,monitoring.dashboard=true",
     BACKUP,
     "backup.maxAgeHours=1",
+    ARCHIVE,
 ];
 
 /// Values that would end badly, and words of the reason that must be given.
@@ -103,6 +111,23 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&[BACKUP, "backup.schedule=0 0 3 * * *"], "five fields"),
     (&[BACKUP, "backup.size=20"], "backup.size is 20; write a unit"),
     (&[BACKUP, "backup.existingClaim=own", "backup.storageClass=cold"], "set one of them"),
+    (&[BACKUP, "backup.recipients={age1short}"], "backup.recipients[0] is not a public key"),
+    (&[ARCHIVE, "auth.adminPermission=view"], "the archiver needs the permission operate"),
+    (&[ARCHIVE, "auth.tokensSecret=tokens", "preUpgradeCheck=false"], "the archiver needs a token"),
+    (&[ARCHIVE, "archive.url="], "archive.url is empty"),
+    (&[ARCHIVE, "archive.url=/var/archive"], "archive.url is not s3://BUCKET/PREFIX"),
+    (&[ARCHIVE, "archive.url=s3://me:hush@saves/game"], "archive.url is not s3://BUCKET/PREFIX"),
+    (&[ARCHIVE, "archive.existingClaim=far"], "both name the archive"),
+    (&[ARCHIVE, "archive.unencrypted=false"], "archive.recipients is empty"),
+    (
+        &[ARCHIVE, "archive.recipients={age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p}"],
+        "archive.recipients would not be used",
+    ),
+    (&[ARCHIVE, "archive.recipients={AGE-SECRET-KEY-1}"], "archive.recipients[0] is a private key"),
+    (&[ARCHIVE, "archive.keep=7"], "keep"),
+    (&[ARCHIVE, "archive.baseEvery=0h"], "baseEvery"),
+    (&[ARCHIVE, "archive.env[0].name=AWS_SECRET_ACCESS_KEY,archive.env[0].value=hush"], "every reader"),
+    (&[ARCHIVE, "postgres.urlSecret=db"], "would not hold the state in PostgreSQL"),
     (&["pod.uid=0"], "uid"),
     (&["auth.tokensSecret=tokens"], "auth.toolsSecret is empty"),
     (

@@ -14,8 +14,8 @@ const AT_A_TIME: usize = 2;
 /// Controllers have made the pods by then.
 const MADE: Duration = Duration::from_secs(60);
 /// What a release is made of, and what shall be gone with it.
-const KINDS: &str = "statefulsets,jobs,services,secrets,configmaps,poddisruptionbudgets,networkpolicies,\
-                     horizontalpodautoscalers,servicemonitors,prometheusrules,certificates";
+const KINDS: &str = "statefulsets,deployments,jobs,services,secrets,configmaps,poddisruptionbudgets,\
+                     networkpolicies,horizontalpodautoscalers,servicemonitors,prometheusrules,certificates";
 
 /// Every feature of the chart, alone and together.
 const SETS: &[(&str, &str)] = &[
@@ -78,6 +78,13 @@ const SETS: &[(&str, &str)] = &[
     ),
     ("priority class", "pod.priorityClassName=system-cluster-critical"),
     ("zones", "mode=split,pod.spreadMembersOverZones=DoNotSchedule,config.cluster.leader_zone=eu-west-1a"),
+    (
+        "archive",
+        "archive.enabled=true,archive.url=s3://saves/game,archive.unencrypted=true,archive.secret=bucket,\
+         archive.env[0].name=AWS_REGION,archive.env[0].value=eu-west-1,archive.serviceAccount=default,\
+         auth.adminPermission=operate,monitoring.serviceMonitor=true,monitoring.rules=true,\
+         networkPolicy.adminFrom[0].namespaceSelector.matchLabels.a=b",
+    ),
     ("own zone", "pod.env[0].name=MILLET_NODE_ZONE,pod.env[0].value=a"),
 ];
 
@@ -127,12 +134,13 @@ pub fn templates(release: &Release<'_>) -> Result<Vec<Value>> {
 /// Controllers make as many pods as the objects ask for; what refuses one says so in an event.
 fn pods_are_made(release: &Release<'_>) -> Result<()> {
     release.cluster.until("pods", MADE, || {
-        let all = release.get(&["statefulsets,jobs,pods,events"])?;
+        let all = release.get(&["statefulsets,deployments,jobs,pods,events"])?;
         let of = |kind: &'static str| items(&all).filter(move |item| item["kind"] == kind);
         if let Some(event) = of("Event").find(|event| event["reason"] == "FailedCreate") {
             bail!("{}", event["message"].as_str().context("an event without a message")?);
         }
-        let wanted: u64 = of("StatefulSet").filter_map(|set| set["spec"]["replicas"].as_u64()).sum();
+        let sets = of("StatefulSet").chain(of("Deployment"));
+        let wanted: u64 = sets.filter_map(|set| set["spec"]["replicas"].as_u64()).sum();
         Ok(of("Pod").count() as u64 == wanted + of("Job").count() as u64)
     })
 }
