@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 
 use super::{
-    backups,
+    archive, backups,
     load::Report,
     stage::{READY, Stage},
 };
@@ -18,7 +18,7 @@ const MEMBER: &str = "docs/operate/lose-a-member.md";
 pub type Act = (&'static str, bool, fn(&mut Stage<'_>) -> Result<String>);
 
 /// In this order: an act begins with what the one before has left.
-pub const ACTS: [Act; 13] = [
+pub const ACTS: [Act; 14] = [
     // Instead of all others.
     ("published", false, published),
     ("install", true, install),
@@ -33,6 +33,7 @@ pub const ACTS: [Act; 13] = [
     ("backups", false, backups::scheduled),
     ("move", false, backups::moved),
     ("build-check", false, build_check),
+    ("archive", false, archive::cluster_is_gone),
 ];
 
 fn seen(report: &Report) -> String {

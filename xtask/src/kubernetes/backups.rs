@@ -8,6 +8,7 @@ use super::{
 };
 
 const MOVING: &str = "docs/operate/restore.md";
+const ON_KUBERNETES: &str = "## On Kubernetes";
 
 /// The chart's CronJob runs by hand and by its schedule, keeps the newest file, and that file is restored.
 pub fn scheduled(stage: &mut Stage<'_>) -> Result<String> {
@@ -41,12 +42,13 @@ pub fn scheduled(stage: &mut Stage<'_>) -> Result<String> {
 /// A backup is taken by hand, and restored.
 pub fn moved(stage: &mut Stage<'_>) -> Result<String> {
     do_deed(&stage.reader, "4711")?;
-    stage.reader.follows(MOVING, "", 0, &[])?;
+    stage.reader.follows(MOVING, ON_KUBERNETES, 0, &[])?;
     restore(stage, "4711")?;
     Ok("a new release on new volumes has the states of the backup".into())
 }
 
-fn do_deed(reader: &Reader<'_>, deed: &str) -> Result<String> {
+/// Lets a player do a deed, which [`start_restored`] can look for.
+pub fn do_deed(reader: &Reader<'_>, deed: &str) -> Result<String> {
     reader
         .runs(&format!(r#"milletctl grain call realm.Player/999999999 Deed '{{"deed":"{deed}","gold":1}}'"#))
 }
@@ -55,9 +57,16 @@ fn do_deed(reader: &Reader<'_>, deed: &str) -> Result<String> {
 fn restore(stage: &Stage<'_>, deed: &str) -> Result<()> {
     let reader = &stage.reader;
     reader.runs("helm uninstall game; kubectl delete pvc -l app.kubernetes.io/instance=game")?;
-    (1..=3).try_for_each(|block| reader.follows(MOVING, "", block, &[]).map(drop))?;
+    reader.follows(MOVING, ON_KUBERNETES, 1, &[])?;
+    start_restored(stage, deed)
+}
+
+/// Installs on the first member's restored volume, adds the other members, and looks for a deed.
+pub fn start_restored(stage: &Stage<'_>, deed: &str) -> Result<()> {
+    let reader = &stage.reader;
+    (2..=3).try_for_each(|block| reader.follows(MOVING, ON_KUBERNETES, block, &[]).map(drop))?;
     stage.is_well()?;
     let deeds = reader.runs("milletctl grain call realm.Player/999999999 Ledger")?;
-    ensure!(deeds.contains(deed), "a deed from before the backup is lost: {deeds}");
+    ensure!(deeds.contains(deed), "the deed {deed} is lost: {deeds}");
     Ok(())
 }

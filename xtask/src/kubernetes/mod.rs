@@ -1,8 +1,9 @@
 //! `cargo xtask kubernetes`: the chart on a real Kubernetes. A control plane (`crate::control_plane`) and machines
-//! (`machine`) run apart from this one (`crate::apart`); `acts` and `backups` do what users do, by commands out of the project's pages
-//! (`pages`) and under load (`load`).
+//! (`machine`) run apart from this one (`crate::apart`); `acts`, `backups` and `archive` do what users do, by commands out
+//! of the project's pages (`pages`) and under load (`load`).
 
 mod acts;
+mod archive;
 mod backups;
 mod load;
 mod machine;
@@ -34,7 +35,7 @@ pub const USAGE: &str = "       cargo xtask kubernetes [--quick | --only ACT | -
 /// Machines at first.
 const MACHINES: usize = 3;
 /// Volumes, each used once.
-const VOLUMES: usize = 16;
+const VOLUMES: usize = 19;
 
 /// Runs the acts; true if all went well.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {

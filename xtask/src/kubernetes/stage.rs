@@ -26,11 +26,12 @@ pub struct Stage<'a> {
 impl Stage<'_> {
     /// What there is to see where an act has failed.
     pub fn scene(&self) -> String {
-        let asked: [&[&str]; 4] = [
+        let asked: [&[&str]; 5] = [
             &["get", "pods", "--all-namespaces", "-o", "wide"],
             &["get", "events", "--sort-by=.lastTimestamp", "--field-selector=type=Warning"],
             &["logs", "--selector=millet/node=true", "--prefix", "--tail=60"],
             &["logs", "--selector=app.kubernetes.io/component=check", "--prefix", "--tail=15"],
+            &["logs", "--selector=app.kubernetes.io/component=archive", "--prefix", "--tail=30"],
         ];
         let say = |words: &&[&str]| self.cluster.kubectl(words).unwrap_or_else(|e| format!("{e:#}"));
         let said = asked.iter().map(say).collect::<Vec<_>>().join("\n");
