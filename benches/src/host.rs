@@ -333,6 +333,11 @@ impl Members {
         &self.nodes.layout.peers[0]
     }
 
+    /// All members' peer addresses.
+    pub fn addresses(&self) -> &[String] {
+        &self.nodes.layout.peers
+    }
+
     /// The cluster's id.
     pub fn cluster(&self) -> String {
         self.nodes.children[0].said[1].clone()

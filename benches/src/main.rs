@@ -7,8 +7,9 @@
 //! `sweeps`: how cost grows, one file each; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
 //! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends. `sleeping`: many sleeping tasks.
-//! `orders`: grains with an index. `filling`: a deploy that adds that index.
+//! `orders`: grains with an index. `filling`: a deploy that adds that index. `archiving`: what an archive costs.
 
+mod archiving;
 mod bare;
 mod child;
 mod counter;
@@ -53,6 +54,7 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches timed COUNT GRAINS AFTER_S SPREAD_S
        millet-benches sleeping COUNT GRAINS AFTER_S
        millet-benches filling COUNT | --smoke
+       millet-benches archive saves PASSES | size MEGABYTES
        millet-benches moves migrate GRAINS | restart ROUNDS";
 
 fn main() -> ExitCode {
@@ -87,6 +89,12 @@ fn act(words: &[&str]) -> Result<()> {
         ["timed", words @ ..] => println!("{}", timed::run(words)?),
         ["sleeping", words @ ..] => println!("{}", sleeping::run(words)?),
         ["filling", count] => println!("{}", filling::run(count)?),
+        ["archive", "saves", passes] => {
+            println!("{}", archiving::saves(passes.parse().context("PASSES is a number")?)?)
+        }
+        ["archive", "size", size] => {
+            println!("{}", archiving::size(size.parse().context("MEGABYTES is a number")?)?)
+        }
         ["moves", "migrate", grains] => {
             println!("{}", moves::migrate(grains.parse().context("GRAINS is a number")?)?)
         }

@@ -279,6 +279,20 @@ pub trait StateStore: Send + Sync + 'static {
         unsupported("scan")
     }
 
+    /// As `save`, with the state's index entries. It must do what this commit does.
+    #[doc(hidden)]
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: listing::Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        Box::pin(async move {
+            let part = Part::new(write, Change::Save(value)).with_rows(vec![entries.into_row()]);
+            self.commit(Commit::new(vec![part])?).await.map(|()| write.version.next())
+        })
+    }
+
     /// Reads or changes indexes. Only Millet's own stores have them, and a store that wraps one passes this on.
     #[doc(hidden)]
     fn index(&self, _request: index::IndexRequest) -> BoxFuture<'_, Result<index::IndexAnswer, StoreError>> {

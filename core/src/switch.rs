@@ -290,13 +290,19 @@ pub enum Rule {
     K4,
     /// A source that is removed loses its entries.
     K5,
+    /// Members keep the log that an archive still needs.
+    A1,
+    /// A restore stops at the last entry before its time.
+    A3,
+    /// A restore applies the erasures of the dropped log again.
+    A4,
     /// A query is refused while its index is being filled or has marks.
     G16,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 143] = [
+    pub const ALL: [Rule; 146] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -439,6 +445,9 @@ impl Rule {
         Rule::K3Fill,
         Rule::K4,
         Rule::K5,
+        Rule::A1,
+        Rule::A3,
+        Rule::A4,
         Rule::G16,
     ];
 

@@ -3,7 +3,7 @@
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::{
-    audit, bench, call, check, client, context, data, dev, doctor, events,
+    archive, audit, bench, call, check, client, context, data, dev, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
     grain, history, inbox, index, job, lease, meta, node,
@@ -93,6 +93,9 @@ pub enum Command {
     /// The members of the metadata store.
     #[command(subcommand)]
     Meta(meta::Command),
+    /// The archive of the built-in store: writing it, and restoring any of its moments.
+    #[command(subcommand)]
+    Archive(archive::Command),
     /// What happened and happens: sessions, leases that moved, shards, leaders, members.
     Events(events::Events),
     /// The last writes that were asked of the node that answers.
@@ -145,6 +148,7 @@ impl Command {
             Self::Grain(grain) => grain.is_read(),
             Self::Stub(stub) => stub.is_read(),
             Self::Meta(meta) => meta.is_read(),
+            Self::Archive(archive) => matches!(archive, archive::Command::Status(_)),
             Self::Check(_) | Self::Doctor(_) => true,
             Self::Events(_) | Self::Top(_) | Self::Bench(_) | Self::Context(_) | Self::User(_) => false,
             Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Dev(_) | Self::Sdk(_) => false,
@@ -184,7 +188,7 @@ impl Command {
                 | Self::New(_)
                 | Self::Dev(_)
                 | Self::Sdk(_)
-        )
+        ) || matches!(self, Self::Archive(archive) if !matches!(archive, archive::Command::Run(_)))
     }
 
     pub(crate) async fn run(&self, session: &Session, global: &Global) -> Result<Done, Trouble> {
@@ -208,6 +212,7 @@ impl Command {
             Self::Lease(lease) => lease::run(lease, session).await?.into(),
             Self::Ring(ring) => ring::run(ring, session).await?.into(),
             Self::Meta(meta) => meta::run(meta, session).await?.into(),
+            Self::Archive(archive) => archive::run(archive, session).await?.into(),
             Self::Events(events) => events::run(events, session).await?,
             Self::Audit => audit::run(session).await?.into(),
             Self::Top(top) => top::run(top, session).await?,

@@ -118,6 +118,9 @@ pub enum Command {
         /// made there in this way of the same cluster.
         #[arg(long, value_name = "COUNT", value_parser = keep)]
         keep: Option<NonZeroUsize>,
+        /// Encrypts the file for this public key of age. Repeat it for several.
+        #[arg(long, value_name = "KEY")]
+        recipient: Vec<String>,
     },
     /// A hash of the replicated state at each member. Exits with 1 if those at one revision differ.
     Hash,
@@ -202,7 +205,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
                     .exit(Exit::Failed),
             })
         }
-        Command::Backup { file, keep } => backup(session, file, *keep).await,
+        Command::Backup { file, keep, recipient } => backup(session, file, *keep, recipient).await,
         Command::Transfer { group, from, to, spread, once } => {
             let operation_id = once.id(session)?;
             let (group, from, to, spread) = (*group, *from, *to, *spread);

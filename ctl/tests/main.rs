@@ -1,5 +1,6 @@
 //! Tests of `milletctl`, against a stand-in server and against real nodes.
 
+mod archive;
 mod call;
 mod data;
 #[cfg(unix)]

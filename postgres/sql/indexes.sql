@@ -140,11 +140,11 @@ create or replace function @.read_indexes(_stamp text, _type text) returns setof
 end $$;
 
 -- The page is one value: each position and each value, with four bytes of length in front. That costs less than rows do.
--- It is a procedure because a call needs no plan.
+-- It is a procedure because a call needs no plan. Without sorts, every plan reads the index.
 create or replace procedure @.read_entries(
     _stamp text, _id bigint, _start bytea, _end bytea, _is_reverse boolean, _limit bigint, _mark_limit bigint,
     inout _phase int default null, inout _marks bytea[] default null, inout _page bytea default null
-) language plpgsql as $$
+) language plpgsql set enable_sort = off set jit = off as $$
 declare o @.owner; unused text; found_one record;
 begin
     select w as owner, i.phase into found_one from @.owner w left join @.indexes i on i.id = _id where w.is_only;
@@ -152,7 +152,6 @@ begin
     if @.stamp(o) <> _stamp then
         raise 'the owner or the server has changed' using errcode = 'MI001';
     end if;
-    unused := @.use_indexes();
     if not o.is_spread then unused := set_config('plan_cache_mode', 'force_generic_plan', true); end if;
     select coalesce(array_agg(place), '{}') into _marks from (
         select place from @.index_entries where id = _id and place >= '\x01'::bytea order by place limit _mark_limit

@@ -71,7 +71,8 @@ impl Health {
     }
 }
 
-/// Recent warnings that say nothing about a commit (P10). Those that differ only in digits are one kind.
+/// Recent warnings that say nothing about a commit (P10). Those that differ only in digits and quoted names are one kind:
+/// the warning of a wraparound names whichever database is oldest at that moment.
 #[derive(Default)]
 pub(crate) struct Warnings(BTreeMap<String, (String, BootTime)>);
 
@@ -79,7 +80,7 @@ impl Warnings {
     /// Returns whether to log it.
     pub(crate) fn note(&mut self, text: &str, now: BootTime) -> bool {
         self.0.retain(|_, (_, at)| now.since(*at) < WARNING_TIME);
-        let kind = text.replace(|c: char| c.is_ascii_digit(), "");
+        let kind = String::from_iter(text.split('"').step_by(2)).replace(|c: char| c.is_ascii_digit(), "");
         let is_new = self.0.len() < WARNING_KINDS && !self.0.contains_key(&kind);
         if is_new {
             self.0.insert(kind, (text.into(), now));
@@ -89,5 +90,17 @@ impl Warnings {
 
     pub(crate) fn recent(&self, now: BootTime) -> impl Iterator<Item = &str> {
         self.0.values().filter(move |(_, at)| now.since(*at) < WARNING_TIME).map(|(text, _)| text.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_that_differ_in_a_name_or_a_number_are_one_kind() {
+        let (mut warnings, now) = (Warnings::default(), BootTime::default());
+        let texts = ["\"a\" must be vacuumed within 9", "\"b\" must be vacuumed within 10", "\"a\" is full"];
+        assert_eq!(texts.map(|text| warnings.note(text, now)), [true, false, true]);
     }
 }

@@ -101,7 +101,9 @@ impl Link {
             &one_more(range.limit),
             &(MARKS as i64),
         ];
-        let row = only(self.pool.query("call @.read_entries(..)", &arguments).await?)?;
+        // The server would parse the defaults of the results for each call.
+        const CALL: &str = "call @.read_entries($1, $2, $3, $4, $5, $6, $7, null, null, null)";
+        let row = only(self.pool.query(CALL, &arguments).await?)?;
         let mut page = Bytes::from(column::<Option<Vec<u8>>>(&row, "_page")?.unwrap_or_default());
         let mut take = || {
             let bytes = page.try_get_u32().ok()? as usize;

@@ -4170,6 +4170,11 @@ pub mod state_op {
         pub version: u64,
         #[prost(bytes = "bytes", optional, tag = "7")]
         pub value: ::core::option::Option<::prost::bytes::Bytes>,
+        /// The state's index entries, as `core/src/store/listing.rs` has them. Needs feature level 11. Not in a part.
+        #[prost(bytes = "bytes", optional, tag = "8")]
+        pub entries: ::core::option::Option<::prost::bytes::Bytes>,
+        #[prost(bool, tag = "9")]
+        pub has_same_entries: bool,
     }
     impl ::prost::Name for Write {
         const NAME: &'static str = "Write";
@@ -6758,6 +6763,102 @@ impl ::prost::Name for BackupSection {
         "/millet.v1.BackupSection".into()
     }
 }
+/// An entry of each group's log. Indexes count from 1.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogPosition {
+    #[prost(uint64, tag = "1")]
+    pub state: u64,
+    #[prost(uint64, tag = "2")]
+    pub meta: u64,
+}
+impl ::prost::Name for LogPosition {
+    const NAME: &'static str = "LogPosition";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.LogPosition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.LogPosition".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadLogRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// names the archive, so that each has its own hold on the log
+    #[prost(uint64, tag = "2")]
+    pub reader: u64,
+    /// what the archive has; absent: it begins now
+    #[prost(message, optional, tag = "3")]
+    pub after: ::core::option::Option<LogPosition>,
+    /// the answer has no entries
+    #[prost(bool, tag = "4")]
+    pub only_holds: bool,
+}
+impl ::prost::Name for ReadLogRequest {
+    const NAME: &'static str = "ReadLogRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.ReadLogRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.ReadLogRequest".into()
+    }
+}
+/// Archives store this message, so the meaning of its fields never changes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LogPiece {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub generation: u32,
+    #[prost(message, optional, tag = "3")]
+    pub after: ::core::option::Option<LogPosition>,
+    /// The commands of the following entries; empty for an entry without one. `meta` is at least as new as `state`.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub state: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub meta: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// In rising order. The last entry of `state` has one.
+    #[prost(message, repeated, tag = "6")]
+    pub marks: ::prost::alloc::vec::Vec<LogMark>,
+    /// No later piece has an entry of `state` that was acknowledged before this time. 0: not known.
+    #[prost(uint64, tag = "7")]
+    pub until_ms: u64,
+    #[prost(bool, tag = "8")]
+    pub has_more: bool,
+    /// This member no longer has the entries that follow `after`.
+    #[prost(bool, tag = "9")]
+    pub is_cut: bool,
+}
+impl ::prost::Name for LogPiece {
+    const NAME: &'static str = "LogPiece";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.LogPiece".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.LogPiece".into()
+    }
+}
+/// The entries of `state` up to `index` were committed by this time of the member's wall clock.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogMark {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub at_ms: u64,
+}
+impl ::prost::Name for LogMark {
+    const NAME: &'static str = "LogMark";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.LogMark".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.LogMark".into()
+    }
+}
 /// Generated client implementations.
 pub mod members_client {
     #![allow(
@@ -7016,6 +7117,27 @@ pub mod members_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Backup"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Committed entries of both groups, for an archive. This member keeps the entries behind `after` for a while.
+        pub async fn read_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogPiece>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Members/ReadLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "ReadLog"));
+            crate::unary::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7082,6 +7204,11 @@ pub mod members_server {
             &self,
             request: tonic::Request<super::BackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
+        /// Committed entries of both groups, for an archive. This member keeps the entries behind `after` for a while.
+        async fn read_log(
+            &self,
+            request: tonic::Request<super::ReadLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogPiece>, tonic::Status>;
     }
     /// The members of the metadata store: who they are, and how they change. Any member may be asked. Every
     /// request names the cluster; an empty name means "whichever this is" where that harms nobody.
@@ -7512,6 +7639,49 @@ pub mod members_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.Members/ReadLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadLogSvc<T: Members>(pub Arc<T>);
+                    impl<T: Members> tonic::server::UnaryService<super::ReadLogRequest>
+                    for ReadLogSvc<T> {
+                        type Response = super::LogPiece;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Members>::read_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadLogSvc(inner);
+                        let (method, codec) = crate::unary::boxed(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

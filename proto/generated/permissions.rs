@@ -7,6 +7,7 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.v1.Members/Transfer", 2),
 ("/millet.v1.Members/Plan", 2),
 ("/millet.v1.Members/Backup", 2),
+("/millet.v1.Members/ReadLog", 2),
 ("/millet.admin.v1.ClusterService/GetStatus", 1),
 ("/millet.admin.v1.ClusterService/GetStateHashes", 1),
 ("/millet.admin.v1.ClusterService/WatchEvents", 1),

@@ -147,6 +147,9 @@ impl<R: Read> Reader<R> {
         };
         let mut magic = [0; 8];
         reader.fill(&mut magic, "the file is shorter than its first eight bytes")?;
+        if magic == *b"age-encr" {
+            return Err(reader.bad("it is encrypted, and `milletctl archive decrypt` reads it"));
+        }
         if magic[..7] != MAGIC[..7] {
             return Err(reader.bad("it does not begin as a backup of Millet does"));
         }

@@ -6,7 +6,9 @@ mod query;
 use bytes::Bytes;
 use millet_core::{
     Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    store::{self, Change, Commit, MessageId, Outgoing, Part, StoreError, Stored, Token, Version},
+    store::{
+        self, Change, Commit, MessageId, Outgoing, Part, StoreError, Stored, Token, Version, listing::Brought,
+    },
 };
 
 pub use self::{found::Found, query::Query};
@@ -65,6 +67,8 @@ pub enum Op {
         version: Version,
         /// The new value; `None` clears the state.
         value: Option<Bytes>,
+        /// The value's index entries. Needs feature level 11.
+        entries: Option<Brought>,
     },
     /// Changes several states, or none.
     Commit(Commit),
@@ -146,6 +150,8 @@ fn write_to_wire(write: store::Write<'_>, value: Option<Bytes>) -> state_op::Wri
         session: write.token.session.0,
         version: write.version.0,
         value,
+        entries: None,
+        has_same_entries: false,
     }
 }
 
@@ -172,10 +178,13 @@ impl From<Op> for wire::StateOp {
                 epoch: Some(token.epoch.into()),
                 session: token.session.0,
             }),
-            Op::Write { grain, slot, shard, token, version, value } => Kind::Write(write_to_wire(
-                store::Write { grain: &grain, slot: &slot, shard, token, version },
-                value,
-            )),
+            Op::Write { grain, slot, shard, token, version, value, entries } => {
+                Kind::Write(state_op::Write {
+                    has_same_entries: entries.as_ref().is_some_and(|entries| entries.is_same),
+                    entries: entries.map(|entries| entries.bytes),
+                    ..write_to_wire(store::Write { grain: &grain, slot: &slot, shard, token, version }, value)
+                })
+            }
             Op::Commit(commit) => {
                 Kind::Commit(state_op::Commit { parts: commit.parts().iter().map(Into::into).collect() })
             }
@@ -210,6 +219,7 @@ impl TryFrom<wire::StateOp> for Op {
                 token: token(o.epoch, o.session)?,
                 version: Version(o.version),
                 value: o.value,
+                entries: o.entries.map(|bytes| Brought { is_same: o.has_same_entries, bytes }),
             },
             state_op::Kind::Commit(o) => {
                 let parts = o.parts.into_iter().map(Part::try_from).collect::<Result<_, _>>()?;
@@ -279,7 +289,8 @@ mod tests {
         let (grain, slot) = (GrainId::new(ty.clone(), Key::Int(4)), "main".to_owned());
         let grant = Grant { generation: 2, index: 7 };
         let token = Token { epoch: Epoch { grant, activation: 3 }, session: SessionId(9) };
-        let write = |shard, value| Op::Write {
+        let write = |shard, value: Option<Bytes>| Op::Write {
+            entries: value.clone().map(|bytes| Brought { is_same: shard != Some(ShardId(0)), bytes }),
             grain: grain.clone(),
             slot: slot.clone(),
             shard,

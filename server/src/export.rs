@@ -1,4 +1,4 @@
-//! `millet export`: writes the grains of a backup as `milletctl data export` would have, without running any (H7).
+//! `millet export`: writes the grains of a backup or an archive as `milletctl data export` would have, without running any (H7).
 
 use std::{
     io::Write as _,
@@ -23,6 +23,7 @@ const LIST_BYTES: usize = 256 * 1024 * 1024;
 const NAMED: usize = 10;
 
 #[derive(Args)]
+#[command(group = clap::ArgGroup::new("source").required(true))]
 pub struct Export {
     /// Types or single grains [default: everything].
     #[arg(value_name = "TYPE[/KEY]")]
@@ -31,13 +32,25 @@ pub struct Export {
     #[arg(long, value_name = "FILE")]
     grains: Option<PathBuf>,
     /// A backup of the built-in store, from `milletctl meta backup`.
-    #[arg(long, value_name = "FILE", required_unless_present = "database", conflicts_with = "database")]
+    #[arg(long, value_name = "FILE", group = "source")]
     backup: Option<PathBuf>,
+    /// An archive, from `milletctl archive run`. A `milletctl` with the feature `archive` must be installed.
+    #[arg(long, value_name = "URL", group = "source")]
+    archive: Option<String>,
+    /// The archive's moment: a time with its zone, or a span before now [default: the newest].
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["backup", "database"])]
+    at: Option<String>,
+    /// The archive's cluster, if it has several.
+    #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["backup", "database"])]
+    from: Option<String>,
+    /// The file with the private key of an archive, or of an encrypted backup.
+    #[arg(long, value_name = "FILE", conflicts_with = "database")]
+    identity: Option<PathBuf>,
     /// A restored copy of the PostgreSQL database, which is only read. MILLET_NODE_STATE_STORE_PASSWORD_FILE and
     /// MILLET_NODE_STATE_STORE_CA_FILE apply.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", group = "source")]
     database: Option<String>,
-    /// A new file, for its owner only. With --backup, its folder needs room for a temporary copy of the store.
+    /// A new file, for its owner only. Its folder needs room for temporary copies of a backup's or an archive's store.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
 }
@@ -50,8 +63,8 @@ impl Export {
         let folder = self.to.parent().unwrap_or(Path::new("."));
         let scratch =
             Scratch::new(folder, "millet-export-").with_context(|| format!("cannot write beside {to}"))?;
-        let backup = match &self.backup {
-            Some(file) => read_file(&world, file, &scratch.path().join("state"))?,
+        let backup = match self.plain_backup(scratch.path()).await? {
+            Some(file) => read_file(&world, &file, &scratch.path().join("state"))?,
             None => {
                 let mut config = Config::from_env().context("settings refused")?;
                 config.node.state_store = self.database.as_deref().unwrap_or_default().into();
@@ -81,6 +94,28 @@ impl Export {
             "{to}: states {state_count}, rows {row_count}, reminders {reminder_count}, messages {message_count}"
         );
         Ok(())
+    }
+
+    /// The file to read. `milletctl` makes it of an archive or an encrypted backup, because only it has those libraries.
+    async fn plain_backup(&self, scratch: &Path) -> anyhow::Result<Option<PathBuf>> {
+        let beside = std::env::current_exe()?
+            .with_file_name("milletctl")
+            .with_extension(std::env::consts::EXE_EXTENSION);
+        let mut ctl = tokio::process::Command::new(if beside.exists() { beside } else { "milletctl".into() });
+        let (verb, source) = match (&self.archive, &self.backup) {
+            (Some(url), _) => ("fetch", url.as_ref()),
+            (None, Some(file)) if self.identity.is_some() => ("decrypt", file.as_path()),
+            (None, file) => return Ok(file.clone()),
+        };
+        let plain = scratch.join("backup");
+        ctl.args(["archive", verb, "--to"]).arg(&plain).kill_on_drop(true);
+        ctl.args(self.at.iter().map(|at| format!("--at={at}")))
+            .args(self.from.iter().map(|id| format!("--from={id}")));
+        ctl.args(self.identity.iter().flat_map(|file| [Path::new("--identity"), file])).arg("--").arg(source);
+        let status =
+            ctl.stdout(std::io::stderr()).status().await.context("cannot run milletctl; install it")?;
+        ensure!(status.success(), "`milletctl archive {verb}` has failed, so nothing is exported");
+        Ok(Some(plain))
     }
 
     fn named(&self, world: &World) -> anyhow::Result<Vec<String>> {

@@ -59,7 +59,7 @@ enum Command {
     /// Backups and recovery, on files: `milletctl meta` has what works on a cluster that runs.
     #[command(subcommand)]
     Meta(offline::Meta),
-    /// Writes the grains of a backup as JSON Lines, for `milletctl data import`. No cluster and no grain runs.
+    /// Writes the grains of a backup or an archive as JSON Lines, for `milletctl data import`. No cluster and no grain runs.
     Export(export::Export),
     /// Prints every setting with its default and reason; with a file: the settings in force.
     Config {

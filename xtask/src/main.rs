@@ -47,7 +47,8 @@ const USAGE: [&str; 18] = [
        cargo xtask torture --live [--seconds N] [--receipts N] [--seed S] [--dist] [--json] [--keep]
        cargo xtask torture --controls [--quick | --bank | --players | --all]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
-       cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]",
+       cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]
+       cargo xtask disaster [--moments N] [--kills N] [--bucket-away SECONDS [--ballast MIB]] [--seed S] [--json] [--keep]",
     tasks::USAGE,
     weight::USAGE,
     tables::USAGE,
@@ -88,7 +89,7 @@ fn main() -> ExitCode {
         ["tidy", "--save"] => tidy::write(&root()).and_then(|()| tidy::report(&root())),
         ["torture", options @ ..] => torture::run(&root(), options),
         ["bank", options @ ..] => torture::bank(&root(), options),
-        ["bad-deploy", options @ ..] => torture::bad_deploy(&root(), options),
+        [driver @ ("bad-deploy" | "disaster"), options @ ..] => torture::operate(&root(), driver, options),
         ["tasks", options @ ..] => tasks::run(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),

@@ -1,4 +1,4 @@
-//! `cargo xtask torture`, `bank` and `bad-deploy`: build the torture binary in the profile that tests share, and run a
+//! `cargo xtask torture`, `bank`, `bad-deploy` and `disaster`: build the torture binary in the profile that tests share, and run a
 //! driver with the options given. The driver says which there are: `cargo xtask torture --help`.
 //! Two members run redb and one sled, unless `MILLET_NODE_STATE_ENGINE` names one engine for all.
 //! `--controls --quick` runs only the first control. `--live` runs a whole game on the kit, and has options of its own.
@@ -81,10 +81,10 @@ pub fn bank(root: &Path, options: &[&str]) -> Result<bool> {
     drive(root, "bank", options)
 }
 
-/// Runs a bad build and its repair; true if all who were hit are found and every wallet is right.
-pub fn bad_deploy(root: &Path, options: &[&str]) -> Result<bool> {
-    cargo::build(&mut cargo::command(root), &["milletctl"], &crate::AS_TESTS)?;
-    drive(root, "bad-deploy", options)
+/// Runs a driver that follows a runbook with `milletctl`; true if it has passed.
+pub fn operate(root: &Path, driver: &str, options: &[&str]) -> Result<bool> {
+    cargo::build(&mut cargo::command(root), &["milletctl", "millet"], &crate::AS_TESTS)?;
+    drive(root, driver, options)
 }
 
 /// Runs one of the torture's drivers; true if it has passed.

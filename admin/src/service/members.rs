@@ -5,9 +5,9 @@ use std::{future::Future, sync::Arc, time::Duration};
 use millet_proto::{
     admin::WriteOptions,
     wire::{
-        AddMemberRequest, BackupRequest, CancelChangeRequest, GroupLeader, MemberChanged, MembersPlan,
-        MembersRequest, MembersStatus, PlanRequest, RemoveMemberRequest, ReplaceMemberRequest,
-        TransferLeadershipRequest, TransferredLeadership, members_server::Members,
+        AddMemberRequest, BackupRequest, CancelChangeRequest, GroupLeader, LogPiece, MemberChanged,
+        MembersPlan, MembersRequest, MembersStatus, PlanRequest, ReadLogRequest, RemoveMemberRequest,
+        ReplaceMemberRequest, TransferLeadershipRequest, TransferredLeadership, members_server::Members,
     },
 };
 use millet_raft_meta::stall;
@@ -175,6 +175,10 @@ impl<M: Members> Members for Service<M> {
 
     async fn backup(&self, request: Request<BackupRequest>) -> Answer<Self::BackupStream> {
         self.members.backup(request).await
+    }
+
+    async fn read_log(&self, request: Request<ReadLogRequest>) -> Answer<LogPiece> {
+        self.members.read_log(request).await
     }
 
     async fn add(&self, request: Request<AddMemberRequest>) -> Answer<MemberChanged> {

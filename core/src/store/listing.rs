@@ -38,6 +38,36 @@ pub const MARKED: Bytes = Bytes::from_static(&[0, 1, MARK, 0, 0]);
 /// The listing of a void table's header.
 pub const VOIDED: Bytes = Bytes::from_static(&[0, 1, VOID, 0, 0]);
 
+/// What the save of one plain state says of its entries. It spares that save the cost of a commit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Brought {
+    /// Whether this is the value of the row [`SAME`], and not that of [`RECORD`].
+    pub is_same: bool,
+    /// The row's value.
+    pub bytes: Bytes,
+}
+
+impl Brought {
+    /// A larger record travels in a commit, which compresses it and has limits for it.
+    const BYTES: usize = 4096;
+
+    /// Whether [`of`](Self::of) takes these rows of a part.
+    pub fn stands_for(rows: &[RowChange]) -> bool {
+        matches!(rows, [(key, Some(bytes))] if (key == SAME || key == RECORD) && bytes.len() <= Self::BYTES)
+    }
+
+    /// What the rows of a part say, if a save can say that too.
+    pub fn of(rows: &[RowChange]) -> Option<Self> {
+        let (key, bytes) = rows.first().filter(|_| Self::stands_for(rows))?;
+        Some(Self { is_same: key == SAME, bytes: bytes.clone()? })
+    }
+
+    /// The row that a commit would have for it.
+    pub fn into_row(self) -> RowChange {
+        (Bytes::from_static(if self.is_same { SAME } else { RECORD }), Some(self.bytes))
+    }
+}
+
 /// Whether a part's row carries entries, and is no row of a table.
 pub fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(RESERVED)

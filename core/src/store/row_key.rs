@@ -68,19 +68,26 @@ impl KeyPart {
     /// The parts of a key. `None` if [`encode`](Self::encode) has not made it.
     pub fn decode(mut key: &[u8]) -> Option<Vec<Self>> {
         let mut parts = Vec::new();
-        while let Some((&tag, rest)) = key.split_first() {
-            let (part, rest) = match (tag, rest.split_first_chunk::<8>()) {
-                (NEGATIVE, Some((n @ [0x80..=0xff, ..], rest))) => {
-                    (Self::Negative(i64::from_be_bytes(*n)), rest)
-                }
-                (UNSIGNED, Some((n, rest))) => (Self::Unsigned(u64::from_be_bytes(*n)), rest),
-                (TEXT, _) => decode_text(rest)?,
-                _ => return None,
-            };
+        while !key.is_empty() {
+            let (part, rest) = Self::split_first(key)?;
             parts.push(part);
             key = rest;
         }
         Some(parts)
+    }
+
+    /// The first part of a key, and the bytes of the others.
+    #[doc(hidden)]
+    pub fn split_first(key: &[u8]) -> Option<(Self, &[u8])> {
+        let (&tag, rest) = key.split_first()?;
+        match (tag, rest.split_first_chunk::<8>()) {
+            (NEGATIVE, Some((n @ [0x80..=0xff, ..], rest))) => {
+                Some((Self::Negative(i64::from_be_bytes(*n)), rest))
+            }
+            (UNSIGNED, Some((n, rest))) => Some((Self::Unsigned(u64::from_be_bytes(*n)), rest)),
+            (TEXT, _) => decode_text(rest),
+            _ => None,
+        }
     }
 }
 

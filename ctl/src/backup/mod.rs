@@ -7,7 +7,7 @@ mod retention;
 use std::{
     fmt::Write as _,
     fs::File,
-    io::{self, Read as _, Write as _},
+    io::{self, Read as _},
     num::NonZeroUsize,
     path::Path,
     time::Duration,
@@ -19,6 +19,7 @@ use serde_json::json;
 use tonic::{Status, Streaming};
 
 use crate::{
+    archive::Cipher,
     exit::{Exit, Trouble, one_line},
     input,
     new_file::NewFile,
@@ -29,6 +30,7 @@ use crate::{
     text::{clean, size},
 };
 use folder::Folder;
+use retention::ENCRYPTED;
 
 /// The longest wait for the next piece.
 const STALL_LIMIT: Duration = Duration::from_secs(600);
@@ -40,24 +42,32 @@ pub(crate) async fn backup(
     session: &Session,
     path: &Path,
     keep: Option<NonZeroUsize>,
+    recipients: &[String],
 ) -> Result<Answer, Trouble> {
+    let cipher = Cipher::new(recipients)?;
     if let Some(keep) = keep {
-        return rotate(session, path, keep).await;
+        return rotate(session, path, keep, (&cipher, if recipients.is_empty() { "" } else { ENCRYPTED }))
+            .await;
     }
     let disk = |e| NewFile::trouble(path, &e);
-    let (part, checked) = take(session, path, disk).await?;
+    let (part, checked) = take(session, path, &cipher, disk).await?;
     part.place(path).map_err(disk)?;
     Ok(answer(session, path, &checked, None).await)
 }
 
 /// Adds a backup to a folder. Older ones are deleted only when it is checked and its name is durable.
-async fn rotate(session: &Session, path: &Path, keep: NonZeroUsize) -> Result<Answer, Trouble> {
+async fn rotate(
+    session: &Session,
+    path: &Path,
+    keep: NonZeroUsize,
+    (cipher, suffix): (&Cipher, &str),
+) -> Result<Answer, Trouble> {
     let disk = |e| folder::trouble(path, &e);
     let folder = Folder::open(path)?;
-    let (part, checked) = take(session, &folder.draft(), disk).await?;
+    let (part, checked) = take(session, &folder.draft(), cipher, disk).await?;
     let files = folder.files().map_err(disk)?;
     let plan = retention::plan(&files, &checked.header.cluster, checked.header.taken_ms, keep);
-    let file = path.join(&plan.name);
+    let file = path.join(plan.name + suffix);
     part.place(&file).map_err(disk)?;
     folder.delete(&plan.expired).map_err(|e| {
         Trouble::new(
@@ -87,14 +97,16 @@ struct Checked {
 async fn take(
     session: &Session,
     file: &Path,
+    cipher: &Cipher,
     disk: impl Fn(io::Error) -> Trouble + Copy,
 ) -> Result<(NewFile, Checked), Trouble> {
-    let (part, mut out) = NewFile::create(file).map_err(disk)?;
+    let (part, out) = NewFile::create(file).map_err(disk)?;
+    let mut out = cipher.writer(out).map_err(disk)?;
     let (addr, pieces) = start(session).await?;
     let mut progress = Progress::begin_quietly();
     fetch(addr, pieces, &mut out, &mut progress).await?.map_err(disk)?;
-    out.sync_all().map_err(disk)?;
-    let checked = check(&part.0, &mut progress)
+    out.finish().and_then(|out| out.sync_all()).map_err(disk)?;
+    let checked = check(&part.0, cipher, &mut progress)
         .map_err(|e| Trouble::new(Exit::Failed, format!("what was written: {e}"), "take the backup again"))?;
     Ok((part, checked))
 }
@@ -148,7 +160,7 @@ fn lost(status: &Status, addr: &str) -> Trouble {
 async fn fetch(
     addr: &str,
     mut pieces: impl Stream<Item = Result<wire::BackupPiece, Status>> + Unpin,
-    out: &mut File,
+    out: &mut impl io::Write,
     progress: &mut Progress,
 ) -> Result<io::Result<()>, Trouble> {
     let (mut bytes, mut estimate) = (0_u64, 0_u64);
@@ -169,9 +181,9 @@ async fn fetch(
 }
 
 /// Reads the file back: what the disk has is what counts.
-fn check(file: &Path, progress: &mut Progress) -> io::Result<Checked> {
+fn check(file: &Path, cipher: &Cipher, progress: &mut Progress) -> io::Result<Checked> {
     let total = size(file.metadata()?.len());
-    let mut backup = Reader::new(io::BufReader::new(File::open(file)?))?;
+    let mut backup = Reader::new(cipher.reader(File::open(file)?)?)?;
     let mut text = format!("cluster {}", backup.header().cluster);
     while let Some(section) = backup.next_section()? {
         let mut bytes = 0;

@@ -7,6 +7,9 @@ use std::num::NonZeroUsize;
 
 use crate::text;
 
+/// What follows the name of an encrypted backup.
+pub const ENCRYPTED: &str = ".age";
+
 /// What to do with a folder, once a new backup has passed its check.
 #[derive(Debug)]
 pub struct Plan {
@@ -45,7 +48,8 @@ struct Backup<'a> {
 
 impl<'a> Backup<'a> {
     fn parse(file: &'a str) -> Option<Self> {
-        let [cluster, digits, time, "backup"] = file.split('.').collect::<Vec<_>>()[..] else { return None };
+        let plain = file.strip_suffix(ENCRYPTED).unwrap_or(file);
+        let [cluster, digits, time, "backup"] = plain.split('.').collect::<Vec<_>>()[..] else { return None };
         let number: u64 = digits.parse().ok()?;
         let is_time = time.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000Z";
         (is_time && digits == format!("{number:06}")).then_some(Self { file, cluster, number })

@@ -392,6 +392,9 @@ impl Members for Fake {
         let bears = "group meta has 3 voters, 3 answer, 2 must: it bears the loss of 1";
         ok(wire::MembersPlan { steps: vec![step, bears.into()], revision: 88_214 })
     }
+    async fn read_log(&self, _: Request<wire::ReadLogRequest>) -> Answer<wire::LogPiece> {
+        Err(Status::permission_denied("this token may only view"))
+    }
     type BackupStream = Told<wire::BackupPiece>;
     async fn backup(&self, _: Request<wire::BackupRequest>) -> Answer<Self::BackupStream> {
         let file = backup().map_err(|e| Status::internal(e.to_string()))?;

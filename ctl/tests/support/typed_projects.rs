@@ -1,6 +1,27 @@
 //! As `typed`, for the verbs that work on a project and ask no node.
 
 pub const VERBS: &[(&str, &[&str])] = &[
+    ("archive-check", &["archive check {dir}/nowhere"]),
+    ("archive-decrypt", &["archive decrypt {dir}/backup.age --identity {root}/LICENSE --to {dir}/plain"]),
+    (
+        "archive-fetch",
+        &["archive fetch {root}/helm --at 15m --to {dir}/fetched", "archive fetch {dir} --at noon --to x"],
+    ),
+    ("archive-keygen", &["archive keygen --to {root}/LICENSE"]),
+    (
+        "archive-restore",
+        &["archive restore {dir} --data-dir {root}/helm/millet/templates/tests --addr 127.0.0.1:7400"],
+    ),
+    (
+        "archive-run",
+        &[
+            "archive run {dir}",
+            "archive run {dir} --recipient age1wrong",
+            "archive run s3://key:secret@bucket --unencrypted",
+            "archive run {dir} --unencrypted",
+        ],
+    ),
+    ("archive-status", &["archive status {root}/helm"]),
     (
         "new",
         &[

@@ -192,6 +192,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         token,
         version: Version(version),
         value,
+        entries: None,
     };
     let commands = [
         StateCommand::Batch(vec![Op::Open { grain: grain.clone(), slot: slot.clone(), token }]),

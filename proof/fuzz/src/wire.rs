@@ -239,6 +239,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         token,
         version: Version(4),
         value: Some(vec![1].into()),
+        entries: None,
     };
     let open = OpenSession {
         incarnation: 5,

@@ -54,6 +54,7 @@ impl Tables {
             token,
             version,
             value,
+            entries: None,
         })? {
             Done::Written(version) => Ok(version),
             other => unreachable!("a write is answered with its version, not {other:?}"),

@@ -1,18 +1,20 @@
 //! Real processes under every fault a machine can make: `run` drives a cluster of three metadata members
 //! and three workers, its clients and its faults, and judges what came of it; `node` is one such process.
 //!
-//! Start it with `cargo xtask torture --seconds 60`. `bank`, `bad-deploy` and `tasks` are the drivers of the
-//! commands with these names.
+//! Start it with `cargo xtask torture --seconds 60`. `bank`, `bad-deploy`, `tasks` and `disaster` are the
+//! drivers of the commands with these names.
 
 mod bad_deploy;
 mod bank;
 mod cluster;
+mod disaster;
 mod host;
 mod kit;
 mod live;
 mod nemesis;
 mod net;
 mod node;
+mod operator;
 mod probe;
 mod report;
 mod run;
@@ -44,6 +46,8 @@ enum Command {
     BadDeploy(bad_deploy::Options),
     /// Runs stored tasks that move money, through a rolling deploy and kills.
     Tasks(tasks::Options),
+    /// Archives a bank under kills, deletes all disks, and restores many moments.
+    Disaster(disaster::Options),
     /// Runs a whole game on the kit, with PostgreSQL and TLS, under faults.
     Live(live::Options),
     /// Runs one node of such a cluster; the driver starts these.
@@ -61,11 +65,10 @@ fn main() -> anyhow::Result<()> {
         | Command::Bank(bank::Options { json: true, .. })
         | Command::Live(live::Options { json: true, .. })
         | Command::Tasks(tasks::Options { json: true, .. })
+        | Command::Disaster(disaster::Options { json: true, .. })
         | Command::BadDeploy(bad_deploy::Options { json: true, .. }) => "error",
-        Command::Run(_) | Command::Bank(_) | Command::Live(_) | Command::BadDeploy(_) | Command::Tasks(_) => {
-            "warn,millet_torture=info"
-        }
         Command::Node { .. } => "info,openraft=error",
+        _ => "warn,millet_torture=info",
     };
     tracing_subscriber::fmt()
         .with_env_filter(
@@ -84,6 +87,7 @@ fn main() -> anyhow::Result<()> {
         Command::Live(options) => drive(live::run(options)),
         Command::BadDeploy(options) => drive(bad_deploy::run(options)),
         Command::Tasks(options) => drive(tasks::run(options)),
+        Command::Disaster(options) => drive(disaster::run(options)),
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Hosts {
     Game { is_bad: bool },
     /// The grains of `tasks`, in the build from before or after its deploy.
     Tasks { is_new: bool },
+    /// The bank of `disaster`.
+    Disaster,
     /// All of the kit, and the probes. Every port has TLS. `steam` is the address of a stand-in.
     Live { steam: SocketAddr },
 }
@@ -34,7 +36,10 @@ pub enum Hosts {
 impl Hosts {
     /// Whether the bank's grains are among them.
     pub fn has_bank(self) -> bool {
-        !matches!(self, Self::Workload | Self::Game { .. } | Self::Tasks { .. } | Self::Live { .. })
+        !matches!(
+            self,
+            Self::Workload | Self::Game { .. } | Self::Tasks { .. } | Self::Disaster | Self::Live { .. }
+        )
     }
 }
 

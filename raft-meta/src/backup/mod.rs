@@ -16,16 +16,20 @@
 //! ```
 //!
 //! This module works offline. `service::backup` takes backups, and `millet_proto::backup` is the format. `source` reads
-//! and verifies the data, `recover` writes the new member, and `reader` serves a backup as a read-only store.
+//! and verifies the data, `recover` writes the new member, and `reader` serves a backup as a store. `replay` applies an
+//! archive's log to a backup.
 
 mod reader;
 mod recover;
+mod replay;
 mod source;
 
 use millet_proto::wire::BackupHeader;
 
 pub use reader::BackupReader;
 pub use recover::{NewMember, Recovered, force_new_cluster, restore};
+#[doc(hidden)]
+pub use replay::Replay;
 pub use source::{Counted, verify};
 
 use crate::{machine::Machine, state::StateSurvey};

@@ -1,4 +1,4 @@
-//! The states and inboxes in a backup file, as a store that only reads (H7).
+//! The states and inboxes of a backup, as a store. That of a file only reads (H7).
 
 use std::{io, path::Path, sync::Arc};
 
@@ -6,24 +6,29 @@ use bytes::Bytes;
 use millet_core::{
     BoxFuture, GrainId, GrainType, Grant, SessionId, ShardId,
     store::{
-        Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored, Token,
-        Version, Write,
+        Commit, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored,
+        Token, Version, Write,
     },
     world::Disk,
 };
-use millet_proto::state::{Done, Found, Query};
+use millet_proto::state::{Done, Found, Op, Query};
+use parking_lot::Mutex;
 
 use super::source::{CACHE_BYTES, File, Source as _};
 use crate::{
     engine::{self, EngineKind},
-    group::{Applied, GroupMachine as _},
-    state::{StateGroup, StateReader},
+    group::{Applied, ApplyEntry, GroupMachine as _},
+    state::{StateCommand, StateGroup, StateReader, StateReply},
 };
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
 /// A backup's `state` group. Its methods read the disk on the caller's thread, so it is for offline tools.
-pub struct BackupReader(StateReader);
+pub struct BackupReader {
+    pub(super) reader: StateReader,
+    /// For a restore that changes the state before a cluster gets it (A4).
+    pub(super) writer: Option<Arc<Mutex<StateGroup>>>,
+}
 
 impl BackupReader {
     /// A backup's rows are in no order, so this copies them into an engine in `scratch`, which the caller removes.
@@ -31,11 +36,20 @@ impl BackupReader {
         let mut state =
             StateGroup::open(engine::open(EngineKind::Redb, disk.clone(), scratch, CACHE_BYTES)?)?;
         state.restore(Applied::default(), File { disk, path: backup.into() }.state()?)?;
-        Ok(Self(state.reader()))
+        Ok(Self { reader: state.reader(), writer: None })
+    }
+
+    fn write(&self, op: Op) -> Result<Done, StoreError> {
+        let read_only = || StoreError::Unsupported("a backup is only read".into());
+        let mut state = self.writer.as_ref().ok_or_else(read_only)?.lock();
+        let (index, command) = (state.applied().index + 1, Some(StateCommand::Batch(vec![op]).encode()));
+        let entry = ApplyEntry { index, log_id: Bytes::new(), membership: None, command, wanted: true };
+        let reply = state.apply(vec![entry]).map_err(unreadable)?.pop().unwrap_or_default();
+        StateReply::decode(&reply).ok().and_then(|mut reply| reply.0.pop()).ok_or_else(unanswered)?
     }
 
     fn ask(&self, query: Query) -> Result<Found, StoreError> {
-        self.0.query(&[query]).map_err(unreadable)?.pop().ok_or_else(unanswered)
+        self.reader.query(&[query]).map_err(unreadable)?.pop().ok_or_else(unanswered)
     }
 }
 
@@ -56,7 +70,7 @@ impl StateStore for BackupReader {
         token: Token,
     ) -> Answer<'a, Stored> {
         Box::pin(async move {
-            let done = self.0.load(grain, slot, shard, token).map_err(unreadable)??;
+            let done = self.reader.load(grain, slot, shard, token).map_err(unreadable)??;
             if let Done::Stored(stored) = done { Ok(stored) } else { Err(unanswered()) }
         })
     }
@@ -108,8 +122,15 @@ impl StateStore for BackupReader {
         })
     }
 
-    fn open<'a>(&'a self, _: &'a GrainId, _: &'a str, _: Token) -> Answer<'a, Stored> {
-        read_only()
+    fn open<'a>(&'a self, grain: &'a GrainId, slot: &'a str, token: Token) -> Answer<'a, Stored> {
+        Box::pin(async move {
+            let done = self.write(Op::Open { grain: grain.clone(), slot: slot.into(), token })?;
+            if let Done::Stored(stored) = done { Ok(stored) } else { Err(unanswered()) }
+        })
+    }
+
+    fn commit(&self, commit: Commit) -> Answer<'_, ()> {
+        Box::pin(async { self.write(Op::Commit(commit)).map(drop) })
     }
 
     fn open_shard<'a>(&'a self, _: &'a GrainType, _: ShardId, _: Grant, _: SessionId) -> Answer<'a, ()> {

@@ -34,7 +34,7 @@ const CHUNK: usize = 256 * 1024;
 /// Memory the scratch engine may use for its cache.
 pub(super) const CACHE_BYTES: u64 = 64 * 1024 * 1024;
 /// And for its write buffer.
-const BUFFER_BYTES: usize = 16 * 1024 * 1024;
+pub(super) const BUFFER_BYTES: usize = 16 * 1024 * 1024;
 
 /// Reads a file sequentially.
 struct FileReader {
@@ -72,7 +72,7 @@ impl Read for Counted<'_> {
     }
 }
 
-fn section(backup: &mut Backup, group: u32) -> io::Result<BackupSection> {
+pub(super) fn section(backup: &mut Reader<impl Read>, group: u32) -> io::Result<BackupSection> {
     match backup.next_section()? {
         Some(section) if section.group == group => Ok(section),
         other => {

@@ -11,6 +11,7 @@ use millet_core::{
         Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
         index::{IndexAnswer, IndexRequest},
+        listing::Brought,
     },
 };
 use millet_proto::state::{Done, Found, Op, Query};
@@ -99,7 +100,12 @@ impl StateClient {
         }
     }
 
-    async fn write(&self, write: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
+    async fn write(
+        &self,
+        write: Write<'_>,
+        value: Option<Bytes>,
+        entries: Option<Brought>,
+    ) -> Result<Version, StoreError> {
         let bytes = value.as_ref().map_or(0, Bytes::len);
         if bytes > limits::STATE_BYTES {
             return Err(StoreError::TooLarge { bytes, limit: limits::STATE_BYTES });
@@ -111,6 +117,7 @@ impl StateClient {
             token: write.token,
             version: write.version,
             value,
+            entries,
         };
         match self.ops.ask(op).await? {
             Done::Written(version) => Ok(version),
@@ -158,11 +165,20 @@ impl StateStore for StateClient {
     }
 
     fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> BoxFuture<'a, Result<Version, StoreError>> {
-        Box::pin(self.write(write, Some(value)))
+        Box::pin(self.write(write, Some(value), None))
+    }
+
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        Box::pin(self.write(write, Some(value), Some(entries)))
     }
 
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
-        Box::pin(self.write(write, None))
+        Box::pin(self.write(write, None, None))
     }
 
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {

@@ -2,17 +2,19 @@
 //! erased data leaves the disk of a quiet member too. openraft purges only what a snapshot holds (R19, S1).
 
 use std::{
-    sync::{Arc, Weak, atomic::Ordering::Relaxed},
+    sync::{Arc, OnceLock, Weak, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
+use millet_core::{Clock, sabotage};
 use openraft::{Raft, async_runtime::WatchReceiver as _, errors::Fatal};
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 
 use super::{
     codec::ours,
-    log_size::{LogSize, byte_limit},
+    holds::{self, Holds},
+    log_size::{LogSize, byte_limit, spare_bytes},
     machine::Machine,
     snapshots::Snapshots,
     types::Cfg,
@@ -20,7 +22,9 @@ use super::{
 use crate::log::{GroupId, LogStore};
 
 /// The log keeps one part in so many of its limits behind a snapshot, for followers that lag.
-pub(super) const TAIL_PART: u64 = 4;
+const TAIL_PART: u64 = 4;
+/// Fewer entries are not worth a purge, unless they are large.
+const PURGE_ENTRIES: u64 = 64;
 /// While a member is further behind, its leader keeps a log as large as the store: a restart must not cost a whole copy.
 const LAG_ENTRIES: u64 = 64;
 /// The first cut after a start comes early, because the age of the log is unknown.
@@ -29,7 +33,7 @@ const FIRST_CUT: Duration = Duration::from_secs(3600);
 const CUT_PERIOD: Duration = Duration::from_secs(8 * 3600);
 /// The pause between the steps of a cut, in which followers catch up.
 const CUT_PAUSE: Duration = Duration::from_secs(60);
-/// A cut waits so many pauses for a member that gets a snapshot, which would otherwise need another.
+/// A cut waits so many pauses for a member that gets a snapshot, which would otherwise need another, and for an archive.
 const CUT_WAITS: u32 = 60;
 
 /// The sizes of one Raft group's files on a member.
@@ -53,6 +57,9 @@ pub(super) struct Compaction {
     pub(super) log: Weak<dyn LogStore>,
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) log_size: Arc<Mutex<LogSize>>,
+    pub(super) holds: Mutex<Holds>,
+    /// Set by the first hold.
+    pub(super) clock: OnceLock<Arc<dyn Clock>>,
 }
 
 /// The indexes of the last applied entry and of the snapshot; 0: none.
@@ -100,18 +107,36 @@ impl Compaction {
         if now != before && self.snapshots.is_due(&self.log_size) {
             raft.trigger().snapshot().await?;
         }
-        if now.snapshot > before.snapshot {
-            // By itself, openraft keeps a fixed number of entries, whatever their size.
+        if let Some(clock) = self.clock.get().filter(|_| now.applied > before.applied) {
+            self.holds.lock().note_applied(now.applied, clock.wall_ms());
+        }
+        // The snapshot that a start finds is not new, and an archive may still need the log before it.
+        if now.snapshot > before.snapshot && before != Position::default() {
             let usual = (self.log_size.lock().every / TAIL_PART).min(now.snapshot);
             let (mut kept, limit) = (usual, byte_limit(self.snapshots.files.bytes()) / TAIL_PART);
             while self.bytes(now.snapshot - kept, now.snapshot) > limit {
                 kept /= 2;
             }
-            if kept < usual {
-                purge(raft, now.snapshot - kept).await?;
+            let upto = self.unheld(now.snapshot - kept);
+            let purged = raft.metrics().borrow_watched().purged.map_or(0, |id| ours(id.index));
+            if kept < usual || upto >= purged + PURGE_ENTRIES {
+                purge(raft, upto).await?;
             }
         }
         Ok(())
+    }
+
+    /// The last entry up to `upto` that no archive holds. One that is too far behind holds nothing (A1).
+    fn unheld(&self, upto: u64) -> u64 {
+        sabotage!(A1, return upto);
+        let (Some(clock), Some(log)) = (self.clock.get(), self.log.upgrade()) else { return upto };
+        let purged = log.state(self.group).purged.map_or(0, |(index, _)| index);
+        let held = Vec::from_iter(self.holds.lock().held(clock.wall_ms()));
+        let fits = |after: &u64| {
+            let spare = spare_bytes(self.snapshots.bytes(), self.snapshots.files.free_bytes());
+            holds::fits(upto - after, self.bytes(*after, upto), spare)
+        };
+        held.into_iter().filter(|after| (purged..upto).contains(after)).filter(fits).min().unwrap_or(upto)
     }
 
     fn note_members(&self, raft: &Raft<Cfg, Machine>) {
@@ -153,7 +178,7 @@ impl Compaction {
             // A new leader may truncate the log meanwhile.
             goal = goal.min(raft.metrics().borrow_watched().last_log_index.map_or(0, ours));
             sleep(pause).await;
-            if self.snapshots.is_lent() && waits.next().is_some() {
+            if (self.snapshots.is_lent() || self.unheld(goal) < goal) && waits.next().is_some() {
                 continue;
             }
             let Position { applied, snapshot } = Position::of(raft);

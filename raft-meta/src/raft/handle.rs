@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     admitted::AdmittedStarts,
     codec::ours,
-    compaction::{Compaction, GroupSize, Position, TAIL_PART},
+    compaction::{Compaction, GroupSize, Position},
     contact::{Contact, Contacts},
     heartbeat::{Grid, beat},
     inbound::{GroupInbound, Inbound},
@@ -184,8 +184,8 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         // `compaction` triggers them.
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: options.snapshot_every * 2,
-        max_in_snapshot_log_to_keep: options.snapshot_every / TAIL_PART,
-        purge_batch_size: 64,
+        // `compaction` purges the log, because it knows what archives need.
+        max_in_snapshot_log_to_keep: u64::MAX,
         api_channel_size: Some(4_096),
         notification_channel_size: Some(65_536),
         state_machine_channel_size: Some(1_024),
@@ -233,6 +233,8 @@ impl Group {
             log: Arc::downgrade(&options.log),
             snapshots: Arc::clone(&snapshots),
             log_size: Arc::clone(&adapter.log_size),
+            holds: Mutex::default(),
+            clock: std::sync::OnceLock::new(),
         });
         compaction.resume(options.snapshot_every, snapshots.index()?, machine.lock().applied().index);
         let book = options.dial.book().clone();

@@ -36,7 +36,12 @@ pub(super) fn byte_limit(snapshot_bytes: u64) -> u64 {
 
 /// Whether the disk has room for a log that waits for a snapshot's receiver. Such a log must not use the reserve.
 pub(super) fn has_room(snapshot_bytes: u64, free_bytes: Option<u64>) -> bool {
-    free_bytes.is_none_or(|free| free > RESERVE_FACTOR * snapshot_bytes + RESERVE_BYTES)
+    spare_bytes(snapshot_bytes, free_bytes) != Some(0)
+}
+
+/// The free disk beyond the reserve.
+pub(super) fn spare_bytes(snapshot_bytes: u64, free_bytes: Option<u64>) -> Option<u64> {
+    free_bytes.map(|free| free.saturating_sub(RESERVE_FACTOR * snapshot_bytes + RESERVE_BYTES))
 }
 
 impl LogSize {

@@ -21,6 +21,7 @@
 //! ```
 //!
 //! `compaction`, `snapshots`, `files` and `chunks` take, keep and send snapshots. `recovery` runs before Raft starts.
+//! `reading` and `holds` serve an archive.
 
 mod admitted;
 mod chunks;
@@ -33,6 +34,7 @@ mod copies;
 mod files;
 mod handle;
 mod heartbeat;
+mod holds;
 mod inbound;
 mod log;
 mod log_size;
@@ -40,6 +42,7 @@ mod machine;
 mod members;
 mod network;
 mod offline;
+mod reading;
 mod recovery;
 #[cfg(test)]
 mod recovery_tests;

@@ -66,7 +66,7 @@ pub(super) async fn backup(
 }
 
 /// Waits until this member has applied everything that was committed when it was asked.
-async fn caught_up(running: &Running, group: GroupId) -> Result<(), Status> {
+pub(super) async fn caught_up(running: &Running, group: GroupId) -> Result<(), Status> {
     let unavailable =
         |why: String| Status::unavailable(format!("group {}: {why}; repeat", group_name(group)));
     let upto = running.step(group, Step::Read).await.map_err(unavailable)?.applied;

@@ -134,6 +134,14 @@ impl MembersService for Service {
         super::backup::backup(running, &*threads, wall_ms).await.map(Response::new)
     }
 
+    async fn read_log(
+        &self,
+        request: Request<wire::ReadLogRequest>,
+    ) -> Result<Response<wire::LogPiece>, Status> {
+        let request = request.into_inner();
+        super::archive::read_log(&*any(&self.0, &request.cluster)?, request).await.map(Response::new)
+    }
+
     async fn status(
         &self,
         request: Request<wire::MembersRequest>,

@@ -17,6 +17,7 @@
 //! answer. The client sends its next batch there directly.
 
 mod admin;
+mod archive;
 mod backup;
 mod bootstrap;
 mod forward;

@@ -18,7 +18,7 @@ use super::{
     not_done, refused, running,
 };
 use crate::{
-    machine::{BUDGETS_LEVEL, COMMIT_LEVEL, PATCH_LEVEL, WIDE_COMMIT_LEVEL},
+    machine::{BUDGETS_LEVEL, COMMIT_LEVEL, INDEX_LEVEL, PATCH_LEVEL, WIDE_COMMIT_LEVEL},
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
     state::{
@@ -175,6 +175,9 @@ impl Service {
                 "a commit may have only {} states until all metadata members are upgraded",
                 millet_core::limits::COMMIT_PARTS
             )));
+        }
+        if level < INDEX_LEVEL && ops.iter().any(|op| matches!(op, Op::Write { entries: Some(_), .. })) {
+            return Err(not_done("the leader has not applied the feature level of indexes yet", None));
         }
         let packed = |ops: Vec<PackedOp>| StateCommand::Packed {
             ops,

@@ -169,6 +169,7 @@ async fn a_full_or_sealed_store_refuses_new_and_old_clients_for_certain() {
                 token,
                 version: Version(0),
                 value,
+                entries: None,
             }
             .into()
         };

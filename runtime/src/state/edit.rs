@@ -100,7 +100,7 @@ async fn written(
         .map_err(|panic| NotWritten::Refused(ErrorKind::ActivateFailed { why: panic.in_hook("persist") }))?
         .map_err(NotWritten::Unfit)?;
     let written = match stored.value.as_deref().and_then(TableHeader::decode) {
-        None => save::store::write(act, slot, stored.version, write.value.as_ref(), until).await,
+        None => save::store::write(act, slot, stored.version, (write.value.as_ref(), &[]), until).await,
         Some(_) if write.value.is_some() => return Err(NotWritten::Unfit(IS_TABLE.into())),
         Some(_) => {
             let (token, shard) = (act.token(), act.shard());

@@ -9,7 +9,7 @@ use millet_runtime::{Create, Ctx, Grain, PagedTable};
 use serde::{Deserialize, Serialize};
 
 /// Names in different buckets are saved at the same time. Stored data depends on this number and on the hash.
-const BUCKETS: u64 = 256;
+pub(crate) const BUCKETS: u64 = 256;
 /// The ids that a node takes at once. A node that stops leaves a gap of less than this.
 const BLOCK_IDS: u64 = 1000;
 /// The cache of each table: 32 MiB for all buckets.

@@ -22,6 +22,7 @@ mod bucket;
 mod handles;
 
 pub use blocks::Blocks;
+pub(crate) use bucket::BUCKETS;
 pub use bucket::Overflow;
 pub use handles::{CounterCtx, IdSequence, NamedCounter};
 use millet_runtime::RuntimeBuilder;

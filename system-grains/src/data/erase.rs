@@ -62,14 +62,20 @@ pub(crate) async fn spare_tasks(
     }))
 }
 
-/// Fails if a store takes no commit now, as during an upgrade or an outage. It changes nothing.
-pub(crate) async fn probe(stores: &Stores, held: Held<'_>) -> Result<(), StoreError> {
+/// The state whose check tells a reader of the log that an operator or another grain erases this one (A4). It is never
+/// stored.
+pub(crate) const ERASED: &str = "millet.erased";
+/// The same for a grain that has called `ctx.erase()`.
+pub(crate) const ERASED_ITSELF: &str = "millet.erased-itself";
+
+/// Fails if a store takes no commit now, as during an upgrade or an outage. It changes nothing. `trace` is [`ERASED`] or
+/// [`ERASED_ITSELF`] if that erasure follows at once.
+pub(crate) async fn probe(stores: &Stores, held: Held<'_>, trace: Option<&str>) -> Result<(), StoreError> {
+    let name = trace.unwrap_or(expiry::NAME);
     for (_, store) in Vec::from_iter(stores.distinct()) {
-        let version = store.look(held.grain, expiry::NAME).await?.version;
+        let version = store.look(held.grain, name).await?.version;
         if store.has_tables() {
-            store
-                .commit(Commit::new(vec![Part::new(held.write(expiry::NAME, version), Change::Check)])?)
-                .await?;
+            store.commit(Commit::new(vec![Part::new(held.write(name, version), Change::Check)])?).await?;
         }
     }
     Ok(())

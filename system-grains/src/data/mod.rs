@@ -19,12 +19,15 @@
 //! - Reads: `list` finds a type's grains, `table` reads rows, and `export` writes both as `line`s. `rows` shows one grain's
 //!   tables. `backup` exports without a cluster. `evidence` is what the dry run of a new build reads.
 //! - Writes: `import`, `replace` with its `difference`, `erase`, and the stored time of `expiry`.
+//! - `dropped` keeps a restore from bringing erased grains back, or giving ids twice.
 //! - `history` reads grains' earlier values, and finds their changes.
 //! - `work` exports and imports reminders and messages. `system` says what an export keeps of Millet's own types.
 //! - `node` routes writes to the grain's node, and has what programs call.
 
 mod backup;
 mod difference;
+#[doc(hidden)]
+pub mod dropped;
 mod erase;
 mod error;
 #[doc(hidden)]

@@ -255,9 +255,9 @@ async fn an_erasure_reaches_all_stores_and_fences_earlier_writers() {
 async fn the_probe_finds_a_store_that_reads_but_takes_no_commit() {
     let (cold, hero) = (Arc::new(MemoryStore::new()), grain(1));
     let stores = Stores::new(vec![(DEFAULT.into(), stores().1), ("cold".into(), cold.clone())]);
-    assert_eq!((probe(&stores, held(&hero, 1)).await, cold.row_count()), (Ok(()), 0));
+    assert_eq!((probe(&stores, held(&hero, 1), None).await, cold.row_count()), (Ok(()), 0));
     cold.seal("elsewhere", false).await.unwrap();
-    assert!(probe(&stores, held(&hero, 1)).await.is_err());
+    assert!(probe(&stores, held(&hero, 1), None).await.is_err());
 }
 
 /// Each write has looked before the one before it arrived.

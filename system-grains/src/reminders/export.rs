@@ -56,6 +56,21 @@ impl StoredPage {
     }
 }
 
+/// The [`STATE`] of a page as a restore leaves it: without the reminders of erased grains, and in this era (A4).
+pub fn restored(
+    state: Option<&[u8]>,
+    era: u64,
+    is_erased: impl Fn(&GrainId) -> bool,
+) -> Result<Bytes, String> {
+    let mut table: Table =
+        state.map_or(Ok(Table::default()), serde_json::from_slice).map_err(|e| e.to_string())?;
+    table.remove_of(is_erased);
+    if era > table.era().unwrap_or(0) {
+        table.begin_era(era);
+    }
+    Ok(serde_json::to_vec(&table).expect("plain data always encodes").into())
+}
+
 /// A change of a reminder that waits in a page's inbox, as its grain would send it in another cluster. That one has other
 /// pages and other epochs.
 pub struct SentChange {

@@ -6,7 +6,7 @@ use millet_core::{
     store::{
         Change, RowChange, RowRange, StateStore, TableHeader,
         index::{EntryRange, Filled, IndexId, IndexStore, IndexUpdate, PURGED, Phase, Registration},
-        listing::{self, ENTRY, MARK, RECORD, SAME, VOID},
+        listing::{self, Brought, ENTRY, MARK, RECORD, SAME, VOID},
     },
 };
 
@@ -26,6 +26,7 @@ const OTHER: IndexId = IndexId(8);
 #[doc(hidden)]
 pub async fn run_indexes<S: StateStore>(make: impl AsyncFn() -> S) {
     k1_entries_change_with_their_commit_and_are_read_in_order(&make().await).await;
+    k1_a_save_brings_entries_as_a_commit_does(&make().await).await;
     k3_a_write_without_entries_leaves_a_mark(&make().await).await;
     k3_a_fill_counts_only_for_the_value_that_it_has_read(&make().await).await;
     k5_rows_take_their_entries_along(&make().await).await;
@@ -109,6 +110,27 @@ async fn k1_entries_change_with_their_commit_and_are_read_in_order(s: &impl Stat
     assert_eq!(shown(s, all()).await, "a:2 b:2 c:1 d:1");
     let other = IndexStore(s).read(EntryRange { id: OTHER, ..all() }).await.expect("readable");
     assert_eq!(other, Default::default(), "an index that is not registered");
+}
+
+async fn k1_a_save_brings_entries_as_a_commit_does(s: &impl StateStore) {
+    register(s).await;
+    let listed = async |version, entries: &Brought| {
+        s.save_listed(save(1, version, "").write(), bytes("value"), entries.clone())
+            .await
+            .map(|saved| saved.0)
+    };
+    let keys = |keys| Brought::of(&[record("", keys)]).expect("a short record");
+    assert_eq!(listed(0, &keys(&["a", "b"])).await, Ok(1));
+    assert_eq!(listed(0, &keys(&["a", "b"])).await, Ok(1), "a repeat");
+    listed(7, &keys(&["c"])).await.expect_err("another version");
+    let same = |id: IndexId| Brought { is_same: true, bytes: id.0.to_be_bytes().to_vec().into() };
+    assert_eq!(listed(1, &same(ID)).await, Ok(2));
+    assert_eq!(shown(s, all()).await, "a:1 b:1");
+    assert_eq!(listed(2, &keys(&["b", "c"])).await, Ok(3));
+    assert_eq!(shown(s, all()).await, "b:1 c:1");
+    assert_eq!(listed(3, &same(OTHER)).await, Ok(4));
+    assert_eq!(shown(s, all()).await, "?1");
+    assert_eq!(s.rows(RowRange::all(&grain(1), "profile")).await.expect("readable").rows.items, []);
 }
 
 async fn k3_a_write_without_entries_leaves_a_mark(s: &impl StateStore) {

@@ -163,6 +163,7 @@ const FAULTS: &[Step] = &[
     step("torture", "cargo xtask torture --seconds 60"),
     step("torture-controls", "cargo xtask torture --controls --quick"),
     step("bank", "cargo xtask bank --seconds 5"),
+    step("disaster", "cargo xtask disaster --moments 1 --kills 1 --json"),
 ];
 
 const DEPLOY: &[Step] = &[
@@ -234,6 +235,13 @@ const LONG: &[Step] = &[
                 grep "::${control#*:}.* FAILED" || { echo "MISSED $control"; exit 1; }
         done"#,
     ),
+    long(
+        "archive-controls",
+        r#"for control in A1:a1_members_hold A3:a4_a_restored A4:a4_a_restored; do
+            MILLET_RULE_OFF=${control%:*} cargo test -p millet-ctl --test integration ${control#*:} 2>&1 |
+                grep "::${control#*:}.* FAILED" || { echo "MISSED $control"; exit 1; }
+        done"#,
+    ),
     long("tools", "cargo test --benches -p millet-workload -p millet-torture"),
     long_of(TORTURE, "all-torture-controls", "cargo xtask torture --controls"),
     long_of(TORTURE, "torture-player-controls", "cargo xtask torture --controls --players"),
@@ -261,6 +269,9 @@ const LONG: &[Step] = &[
         MILLET_RULE_OFF=W8 cargo xtask tasks --count 110 --kills 8 --json --must-break wrong_balances",
     ),
     long_of(&["millet-benches"], "sleeping-tasks", "cargo xtask tasks --sleeping 2000 --after 200"),
+    long_of(BAD_DEPLOY, "whole-disaster", "cargo xtask disaster --moments 20 --json"),
+    long_of(BAD_DEPLOY, "bucket-away", "cargo xtask disaster --moments 2 --kills 1 --bucket-away 600 --ballast 4 --json"),
+    long_of(BAD_DEPLOY, "disaster-control", "MILLET_RULE_OFF=A3 cargo xtask disaster --moments 3 --kills 1 --must-break --json"),
     long_of(BAD_DEPLOY, "whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
     long_of(BAD_DEPLOY, "postgres-bad-deploy", "cargo xtask bad-deploy --players 10000 --json --postgres"),
     long_of(

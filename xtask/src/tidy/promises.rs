@@ -9,13 +9,14 @@ use super::{
 /// The page of the rules, and of the tests of each promise. The links that `shown` writes need it one folder deep.
 pub const PAGE: &str = "proof/guarantees.md";
 
-/// The rules of ownership, commits, history, the network, waiting, indexes and the edge.
+/// The rules of ownership, commits, history, the network, the archive, waiting, indexes and the edge.
 fn ids() -> impl Iterator<Item = String> {
     let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
     rules('R', 34)
         .chain(rules('T', 17))
         .chain(rules('H', 7))
         .chain(rules('N', 7))
+        .chain(rules('A', 5))
         .chain(rules('W', 14))
         .chain(rules('K', 5))
         .chain(rules('E', 32))

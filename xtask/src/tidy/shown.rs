@@ -9,8 +9,8 @@ use super::{
 /// Every clause of a promise.
 const CLAUSES: &[&str] = &[
     "G1a", "G1b", "G1c", "G1d", "G2a", "G2b", "G2c", "G2d", "G3a", "G3b", "G3c", "G4a", "G4b", "G4c", "G4d",
-    "G5a", "G5b", "G5c", "G6", "G7", "G8", "G9", "G10", "G11", "G12", "G13", "G14", "G15", "G16", "C1", "C2",
-    "C3", "C4", "C5", "C6", "C7",
+    "G5a", "G5b", "G5c", "G6", "G7", "G8", "G9", "G10", "G11", "G12", "G13", "G14", "G15", "G16", "G17",
+    "C1", "C2", "C3", "C4", "C5", "C6", "C7",
 ];
 const HEAD: &str = "| promise | tests | besides |\n|---|---|---|\n";
 const MARK: &str = "/// Shows ";

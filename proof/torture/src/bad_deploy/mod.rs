@@ -1,12 +1,11 @@
 //! `cargo xtask bad-deploy`: a build doubles a reward while players trade and buy. It is rolled back, and repaired by the
 //! runbook under the same load, while the node of the repair's job is killed.
 //!
-//! - `game`: the two builds. `load`: the players. `books`: what they must have. `operator`: the runbook's commands.
+//! - `game`: the two builds. `load`: the players. `books`: what they must have.
 
 mod books;
 mod game;
 mod load;
-mod operator;
 
 use std::{
     fs,
@@ -22,17 +21,19 @@ use load::Load;
 use millet::{config::DatabaseUrl, world::OsClock};
 use millet_core::Clock as _;
 use millet_test_postgres::Server;
-use operator::Operator;
 use serde_json::Value;
 use tracing::info;
 
 use crate::{
     bank::Schema,
     cluster::{Cluster, Equipment, WORKERS, name, within},
+    operator::Operator,
     run::{folder, fresh_seed},
     spec::Hosts,
 };
 
+/// From the root of the repository.
+const RUNBOOK: &str = "docs/operate/bad-build.md";
 /// The runbook's job, and its list of users.
 const JOB: &str = "quest-gold";
 const LIST: &str = "hit.txt";
@@ -203,7 +204,7 @@ impl Incident<'_> {
         let rate = (self.load.books.lock().hit.len() as u64 / JOB_SECONDS).max(1);
         let values = [("FROM", from_ms), ("UNTIL", until_ms), ("RATE", rate)];
         let runbook = async {
-            self.operator.follow_runbook(&values).await?;
+            self.operator.follow_runbook(RUNBOOK, &values).await?;
             // Without this job, the wait for it would never end.
             self.operator.ask(&format!("job wait {JOB}")).await
         };

@@ -163,10 +163,18 @@ impl Process {
         self.spec.lock().hosts = hosts;
     }
 
+    /// Changes which members it knows from its next start on.
+    pub fn set_members(&self, members: Vec<String>) {
+        self.spec.lock().members = members;
+    }
+
     /// Everything on its disk is lost. It must not run.
     pub fn lose_disk(&self) -> Result<()> {
         anyhow::ensure!(!self.is_running(), "{} runs", name(self.index));
         let dir = self.spec.lock().dir.clone();
+        if !dir.exists() {
+            return Ok(());
+        }
         std::fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))
     }
 

@@ -14,7 +14,7 @@ use millet_workload::{Bank, Host, Players, install};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
-    bad_deploy,
+    bad_deploy, disaster,
     host::clocks::true_time,
     kit, live,
     net::Routed,
@@ -62,6 +62,7 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
             Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
             Hosts::Game { is_bad } => bad_deploy::install(builder, is_bad, &spec.dir),
             Hosts::Tasks { is_new } => tasks::install(builder, is_new, &spec)?,
+            Hosts::Disaster => disaster::install(builder),
             Hosts::Live { steam } => live::install(builder.grain::<Probe>(), steam, &spec.dir)?,
         };
     }
@@ -112,7 +113,9 @@ fn config(spec: &NodeSpec) -> Config {
     }
     config.node.members = spec.members.clone();
     config.node.state_store = std::env::var(DATABASE_VARIABLE).unwrap_or_default().into();
-    if !spec.member && !matches!(spec.hosts, Hosts::Bank | Hosts::Game { .. } | Hosts::Tasks { .. }) {
+    if !spec.member
+        && !matches!(spec.hosts, Hosts::Bank | Hosts::Game { .. } | Hosts::Tasks { .. } | Hosts::Disaster)
+    {
         Players::configure(&mut config, spec.gateway.clone());
     }
     config

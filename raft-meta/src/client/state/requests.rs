@@ -100,7 +100,10 @@ impl Request for Ops {
 
     fn weight(op: &Op) -> usize {
         match op {
-            Op::Write { value, .. } => value.as_ref().map_or(0, Bytes::len),
+            Op::Write { value, entries, .. } => {
+                value.as_ref().map_or(0, Bytes::len)
+                    + entries.as_ref().map_or(0, |entries| entries.bytes.len())
+            }
             Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } => 0,
             Op::Commit(commit) => commit.parts().iter().map(part_weight).sum(),
         }
@@ -274,6 +277,7 @@ mod tests {
             token,
             version: Version::default(),
             value: None,
+            entries: None,
         };
         assert!(matches!(Ops::repeated(&write, "lost", fenced()), Err(StoreError::Unknown(_))));
         let (full, moved) = (Err(StoreError::Full("quota".into())), Err(StoreError::Moved("db".into())));

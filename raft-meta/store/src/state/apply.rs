@@ -8,7 +8,7 @@ use millet_core::{
     Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
     limits::{self, SLOT_BYTES},
     sabotage,
-    store::{Change, Commit, StoreError, Stored, Token, Version, Write},
+    store::{Change, Commit, RowChange, StoreError, Stored, Token, Version, Write, listing::Brought},
 };
 use millet_proto::state::{Done, Op};
 use smallvec::SmallVec;
@@ -41,9 +41,10 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
             Op::Load { grain, slot, shard, token } => {
                 self.load(grain, slot, *shard, *token).map(Done::Stored)
             }
-            Op::Write { grain, slot, shard, token, version, value } => {
+            Op::Write { grain, slot, shard, token, version, value, entries } => {
                 let write = Write { grain, slot, shard: *shard, token: *token, version: *version };
-                self.write(write, value.as_ref(), terms).map(Done::Written)
+                let row = entries.clone().map(Brought::into_row);
+                self.write(write, value.as_ref(), row.as_slice(), terms).map(Done::Written)
             }
             Op::Commit(commit) => self.commit(commit, terms).map(|()| Done::Committed),
         };
@@ -172,7 +173,13 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
         }
     }
 
-    fn write(&mut self, write: Write<'_>, value: Option<&Bytes>, terms: Terms<'_>) -> Result<Version, Fault> {
+    fn write(
+        &mut self,
+        write: Write<'_>,
+        value: Option<&Bytes>,
+        entries: &[RowChange],
+        terms: Terms<'_>,
+    ) -> Result<Version, Fault> {
         check_slot(write.slot)?;
         if let Some(bytes) = value.map(Bytes::len).filter(|n| *n > limits::STATE_BYTES) {
             return Err(StoreError::TooLarge { bytes, limit: limits::STATE_BYTES }.into());
@@ -186,7 +193,12 @@ impl<S: RowSource + ?Sized> Rows<'_, S> {
         };
         if self.unless_moved(is_new)? {
             let mut draft = Draft::new(self, self.ledger()?, terms);
-            draft.write(write, Before { key, head, indexes: self.indexes(&write.grain.ty)? }, value, &[])?;
+            draft.write(
+                write,
+                Before { key, head, indexes: self.indexes(&write.grain.ty)? },
+                value,
+                entries,
+            )?;
             let changes = draft.finish()?;
             self.accept(changes);
             self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;

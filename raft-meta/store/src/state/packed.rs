@@ -8,7 +8,7 @@ use std::io;
 use bytes::Bytes;
 use millet_core::{
     Epoch, limits,
-    store::{Change, Commit, Part},
+    store::{Change, Commit, Part, Write},
 };
 use millet_proto::state::Op;
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,33 @@ impl From<Op> for PackedOp {
             }
         }
         Self { op, are_compressed, patches: Patches::default() }
+    }
+}
+
+impl PackedOp {
+    /// What it would store of the states that are wanted, with plain values. A value that is a patch is empty.
+    #[doc(hidden)]
+    pub fn parts(&self, is_wanted: impl Fn(Write<'_>) -> bool) -> io::Result<Vec<Part>> {
+        let single = match self.op {
+            Op::Write { ref grain, ref slot, shard, token, version, ref value, entries: _ } => {
+                Some(Write { grain, slot, shard, token, version })
+                    .filter(|write| is_wanted(*write))
+                    .map(|write| Part::new(write, value.clone().map_or(Change::Clear, Change::Save)))
+            }
+            Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } | Op::Commit(_) => None,
+        };
+        let parts = if let Op::Commit(commit) = &self.op { commit.parts() } else { single.as_slice() };
+        let (mut flags, mut wanted, mut damage) = (self.are_compressed.iter(), Vec::new(), Ok(()));
+        for part in parts {
+            let is_wanted = is_wanted(part.write());
+            let plain = pack_part(part, |bytes| {
+                let is_compressed = flags.next() == Some(&true) && is_wanted;
+                let plain = Value { bytes: bytes.clone(), is_compressed }.unpack();
+                plain.map_err(|error| damage = Err(error)).unwrap_or_default()
+            });
+            wanted.extend(is_wanted.then_some(plain));
+        }
+        damage.map(|()| wanted)
     }
 }
 

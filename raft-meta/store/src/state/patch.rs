@@ -200,7 +200,7 @@ fn parts(op: &Op) -> &[Part] {
 /// The state of a write, or that of each part of a commit, with the value to save.
 pub(super) fn writes(op: &Op) -> impl Iterator<Item = (Write<'_>, Option<&Bytes>)> {
     let single = match *op {
-        Op::Write { ref grain, ref slot, shard, token, version, ref value } => {
+        Op::Write { ref grain, ref slot, shard, token, version, ref value, entries: _ } => {
             Some((Write { grain, slot, shard, token, version }, value.as_ref()))
         }
         Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } | Op::Commit(_) => None,

@@ -1,5 +1,6 @@
 //! The state machine, one replica without Raft, against the suite that every state store must pass.
 
+use millet_core::store::listing::Brought;
 use millet_core::store::{
     Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned,
 };
@@ -48,7 +49,12 @@ impl OneReplica {
         self.reader.query(&[query]).unwrap().remove(0)
     }
 
-    fn write(&self, w: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
+    fn write(
+        &self,
+        w: Write<'_>,
+        value: Option<Bytes>,
+        entries: Option<Brought>,
+    ) -> Result<Version, StoreError> {
         let op = Op::Write {
             grain: w.grain.clone(),
             slot: w.slot.into(),
@@ -56,6 +62,7 @@ impl OneReplica {
             token: w.token,
             version: w.version,
             value,
+            entries,
         };
         match self.carry_out(op)? {
             Done::Written(version) => Ok(version),
@@ -103,10 +110,18 @@ impl StateStore for OneReplica {
         Box::pin(async move { stored(self.reader.load(grain, slot, shard, token).unwrap()) })
     }
     fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> BoxFuture<'a, Result<Version, StoreError>> {
-        Box::pin(async move { self.write(write, Some(value)) })
+        Box::pin(async move { self.write(write, Some(value), None) })
+    }
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        Box::pin(async move { self.write(write, Some(value), Some(entries)) })
     }
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
-        Box::pin(async move { self.write(write, None) })
+        Box::pin(async move { self.write(write, None, None) })
     }
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move { self.carry_out(Op::Commit(commit)).map(drop) })

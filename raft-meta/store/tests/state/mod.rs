@@ -120,7 +120,15 @@ fn open(n: u64, t: Token) -> Op {
 }
 
 fn save(n: u64, t: Token, version: u64, value: Option<Bytes>) -> Op {
-    Op::Write { grain: grain(n), slot: "s".into(), shard: None, token: t, version: Version(version), value }
+    Op::Write {
+        grain: grain(n),
+        slot: "s".into(),
+        shard: None,
+        token: t,
+        version: Version(version),
+        value,
+        entries: None,
+    }
 }
 
 fn results(group: &mut StateGroup, index: u64, ops: Vec<Op>) -> Vec<StateResult> {
@@ -443,6 +451,7 @@ fn text_keys_of_the_largest_size_fit() {
             token: token(1),
             version: Version(0),
             value: Some(Bytes::from_static(b"v")),
+            entries: None,
         },
         Op::Open { grain: long.clone(), slot, token: token(1) },
         Op::Open { grain: long, slot: "s".repeat(129), token: token(1) },

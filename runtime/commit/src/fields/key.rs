@@ -66,6 +66,10 @@ macro_rules! integer_keys {
                     KeyPart::Text(_) => None,
                 }
             }
+            fn from_stored(bytes: &[u8]) -> Option<Self> {
+                let (part, []) = KeyPart::split_first(bytes)? else { return None };
+                Self::read(&mut std::iter::once(part))
+            }
         }
     )+};
 }

@@ -138,7 +138,7 @@ impl Found {
 /// The grain's key and the row's key in an owner.
 pub(super) fn owner(owner: &Bytes) -> Option<(Key, Bytes)> {
     let bytes = part_bytes(owner)?;
-    let key = match KeyPart::decode(&owner[..bytes])?.pop()? {
+    let key = match KeyPart::split_first(&owner[..bytes])?.0 {
         KeyPart::Unsigned(number) => Key::Int(number),
         KeyPart::Text(text) => Key::Text(text.as_str().into()),
         KeyPart::Negative(_) => return None,

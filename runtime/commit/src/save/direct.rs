@@ -1,6 +1,6 @@
 //! The direct save: writes a turn's changes while the turn waits (G8). It needs no queue, so an idle grain has none.
 //!
-//! One state is a single `save`. Several states, a table, or a state with an index are one commit. A failed save ends the activation, because
+//! One state is a single `save`. Several states or a table are one commit. A failed save ends the activation, because
 //! memory and store then differ.
 
 use std::sync::Arc;
@@ -76,7 +76,7 @@ fn save_alone(
 ) -> impl Future<Output = Result<(), ErrorKind>> {
     let value = if let Change::Save(value) = &one.change { Some(value) } else { None };
     let version = &mut one.version;
-    write(owner, &one.slot, *version, value, until).map_ok(move |saved| {
+    write(owner, &one.slot, *version, (value, &one.rows), until).map_ok(move |saved| {
         *version = saved;
         owner.count_saves(value.is_some().into());
     })
@@ -109,7 +109,7 @@ fn save_several<'a>(
 /// Saves in one commit. Where that cannot be, plain states are saved one by one, which is logged once. That serves stores
 /// and members that have only `save`. Tables and indexed states never are.
 async fn save_together(owner: &dyn Owner, encoded: &mut [Encoded], until: BootTime) -> Result<(), ErrorKind> {
-    let (can_split, in_doubt) = (!encoded.iter().any(Encoded::needs_commit), InDoubt::new(owner));
+    let (can_split, in_doubt) = (encoded.iter().all(Encoded::is_plain), InDoubt::new(owner));
     let stored = match assemble(owner, encoded) {
         Ok(commit) => {
             let request =

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use millet_core::{
     BoxFuture, ErrorKind, GrainId, limits,
-    store::{Change, Part, RowChange, StateStore, TableHeader, Version},
+    store::{Change, Part, RowChange, StateStore, TableHeader, Version, listing::Brought},
 };
 
 use super::{purge::purge_all, store::fail_activation, undo::Undo};
@@ -115,7 +115,12 @@ impl Encoded {
 
     /// Whether a store's `save` cannot take it.
     pub(crate) fn needs_commit(&self) -> bool {
-        self.is_table || !self.rows.is_empty()
+        self.is_table || !(self.rows.is_empty() || Brought::stands_for(&self.rows))
+    }
+
+    /// Whether it is a state without index entries.
+    pub(crate) fn is_plain(&self) -> bool {
+        !self.is_table && self.rows.is_empty()
     }
 
     /// Its part of a commit, which takes the rows along.

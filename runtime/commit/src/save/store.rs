@@ -9,7 +9,7 @@ use bytes::Bytes;
 use millet_core::{
     BootTime, ErrorKind,
     control::{Point, reached},
-    store::{Commit, StateStore, StoreError, Version, Write},
+    store::{Commit, RowChange, StateStore, StoreError, Version, Write, listing::Brought},
 };
 
 use crate::fields::{Owner, retry::retry, slots::Slot};
@@ -24,8 +24,8 @@ pub(crate) const TURN: &str = "the turn's commit";
 /// A write, in the form in which the store gets it.
 #[derive(Clone, Copy)]
 pub(crate) enum Request<'a> {
-    /// The value of one state, or none to clear it. Every store takes this.
-    State(&'a Write<'a>, Option<&'a Bytes>),
+    /// The value of one state, or none to clear it, and the row that brings its index entries, if it has any.
+    State(&'a Write<'a>, Option<&'a Bytes>, &'a [RowChange]),
     /// It waits for a store that has no commits yet, as the built-in one just after a cluster's first start.
     Commit(&'a Commit),
     /// It may fail with `Unsupported`, after which it may still arrive.
@@ -46,8 +46,14 @@ pub(crate) async fn submit(
         }
         reached(Point::BeforeSave);
         match request {
-            Request::State(write, Some(value)) => store.save(*write, value.clone()).await,
-            Request::State(write, None) => store.clear(*write).await,
+            Request::State(write, value, rows) => {
+                let written = match (value.cloned(), Brought::of(rows)) {
+                    (Some(value), Some(entries)) => store.save_listed(*write, value, entries),
+                    (Some(value), None) => store.save(*write, value),
+                    (None, _) => store.clear(*write),
+                };
+                written.await
+            }
             Request::Commit(commit) | Request::CommitIfSupported(commit) => {
                 store.commit(commit.clone()).await.map(|()| Version(0))
             }
@@ -71,7 +77,7 @@ pub(crate) async fn submit(
     })
 }
 
-/// Writes one state. A `value` of `None` clears it.
+/// Writes one state, with the row that brings its index entries, if any. A `value` of `None` clears it.
 ///
 /// # Errors
 /// `Unavailable` or `TooLarge` if the store has refused it, else `Unknown`.
@@ -81,12 +87,12 @@ pub async fn write(
     owner: &dyn Owner,
     slot: &Slot,
     version: Version,
-    value: Option<&Bytes>,
+    (value, entries): (Option<&Bytes>, &[RowChange]),
     until: BootTime,
 ) -> Result<Version, ErrorKind> {
     let (grain, in_doubt) = (owner.grain(), InDoubt::new(owner));
     let write = owner.write(&grain, slot.name, version);
-    let stored = submit(owner, &*slot.store, Request::State(&write, value), until).await;
+    let stored = submit(owner, &*slot.store, Request::State(&write, value, entries), until).await;
     in_doubt.end(stored).map_err(|error| error_for_caller(&format!("state {:?}", slot.name), &error))
 }
 

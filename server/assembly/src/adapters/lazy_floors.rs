@@ -165,6 +165,18 @@ impl StateStore for LazyFloors {
         })
     }
 
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: millet_core::store::listing::Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        Box::pin(async move {
+            self.raised(write.grain, write.shard, write.token).await?;
+            self.store.save_listed(write, value, entries).await
+        })
+    }
+
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
         Box::pin(async move {
             self.raised(write.grain, write.shard, write.token).await?;

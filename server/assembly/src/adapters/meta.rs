@@ -163,6 +163,15 @@ impl StateStore for ClusterStore {
         Box::pin(async move { self.0.state()?.save(write, value).await })
     }
 
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: millet_core::store::listing::Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        Box::pin(async move { self.0.state()?.save_listed(write, value, entries).await })
+    }
+
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
         Box::pin(async move { self.0.state()?.clear(write).await })
     }

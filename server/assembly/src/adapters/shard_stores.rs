@@ -106,6 +106,15 @@ impl StateStore for ShardStores {
         self.first.save(write, value)
     }
 
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: millet_core::store::listing::Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        self.first.save_listed(write, value, entries)
+    }
+
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
         self.first.clear(write)
     }

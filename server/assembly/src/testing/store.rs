@@ -205,6 +205,16 @@ impl StateStore for NodeStore {
         Box::pin(self.write(Request::One(Part::new(write, Change::Save(value)).into())))
     }
 
+    fn save_listed<'a>(
+        &'a self,
+        write: Write<'a>,
+        value: Bytes,
+        entries: millet_core::store::listing::Brought,
+    ) -> BoxFuture<'a, Result<Version, StoreError>> {
+        let part = Part::new(write, Change::Save(value)).with_rows(vec![entries.into_row()]);
+        Box::pin(async move { self.commit(Commit::new(vec![part])?).await.map(|()| write.version.next()) })
+    }
+
     fn clear<'a>(&'a self, write: Write<'a>) -> BoxFuture<'a, Result<Version, StoreError>> {
         Box::pin(self.write(Request::One(Part::new(write, Change::Clear).into())))
     }

@@ -75,7 +75,7 @@ fn setting(
 
 async fn erase(held: Result<HeldGrain, ErrorKind>) -> Result<(), PlatformError> {
     let held = held?;
-    held.probe(Expiry::FINAL).await?;
+    held.probe(Expiry::FINAL, None).await?;
     held.set_expiry(Some(Expiry::FINAL)).await?;
     // The job waits for this turn. If it fails, the reminder repeats it.
     let (ordered, node, id) =

@@ -158,14 +158,14 @@ impl HeldGrain {
     }
 
     pub(super) async fn erase(self) -> Result<ErasedGrain, DataError> {
-        self.probe(Expiry::FINAL).await?;
+        self.probe(Expiry::FINAL, Some(erase::ERASED)).await?;
         self.remove_all().await
     }
 
     /// Comes before every step of an erasure that cannot be taken back.
-    pub(super) async fn probe(&self, expiry: Expiry) -> Result<(), DataError> {
+    pub(super) async fn probe(&self, expiry: Expiry, trace: Option<&str>) -> Result<(), DataError> {
         erase::spare_tasks(&self.stores, (&self.grain.id, Some(self.holder.token)), expiry).await?;
-        Ok(erase::probe(&self.stores, self.held()).await?)
+        Ok(erase::probe(&self.stores, self.held(), trace).await?)
     }
 
     /// The reminders go first, so that none wakes the erased grain. That of the expiry stays until all is done.
@@ -191,7 +191,8 @@ impl HeldGrain {
         let Some(expiry) = due(&stored, &self.grain.node)? else {
             return Ok(erase::remove_void_tables(store, self.held()).await?);
         };
-        self.probe(expiry).await?;
+        // A restored grain has its own time of expiry, so only a decided erasure leaves a trace.
+        self.probe(expiry, (expiry == Expiry::FINAL).then_some(erase::ERASED_ITSELF)).await?;
         // Or a grain that is half erased could renew.
         expiry::write(store, self.held(), stored, Some(Expiry::FINAL)).await?;
         self.report_messages().await?;

@@ -3,7 +3,7 @@
 //! Grains, stored answers and outside systems remember a reminder's series (R14). So an imported reminder keeps its
 //! series, and the importing cluster numbers new ones in a later era, above all that the exporting one has used.
 
-use millet_core::Epoch;
+use millet_core::{Epoch, GrainId};
 use serde::{Deserialize, Serialize};
 
 use super::{Call, Change, Changed, Id, Row, Table, Terms};
@@ -48,6 +48,13 @@ impl Table {
     /// `era` is above the page's own.
     pub fn begin_era(&mut self, era: u64) {
         self.series = era << ERA_SHIFT | self.series & ((1 << ERA_SHIFT) - 1);
+    }
+
+    /// Removes the reminders of these grains.
+    pub fn remove_of(&mut self, is_gone: impl Fn(&GrainId) -> bool) {
+        self.rows.retain(|row| !is_gone(&row.id.grain));
+        self.terms.retain(|(series, ..)| self.rows.iter().any(|row| row.series == *series));
+        self.prune();
     }
 
     /// The series that an imported row had in the cluster that set it.

@@ -3,18 +3,36 @@
 use bytes::Bytes;
 use millet_core::{
     Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId,
-    store::{Change, Commit, MessageId, Outgoing, Part, Token, Version, Write},
+    store::{Change, Commit, MessageId, Outgoing, Part, Token, Version, Write, listing::Brought},
 };
 use millet_proto::state::Op;
 use serde::{Deserialize, Serialize, Serializer};
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum OpForm<'a> {
-    Open { grain: GrainForm<'a>, slot: &'a str, epoch: Epoch, session: SessionId },
-    OpenShard { ty: &'a str, shard: ShardId, grant: Grant, session: SessionId },
-    Load { grain: GrainForm<'a>, slot: &'a str, shard: ShardId, epoch: Epoch, session: SessionId },
+    Open {
+        grain: GrainForm<'a>,
+        slot: &'a str,
+        epoch: Epoch,
+        session: SessionId,
+    },
+    OpenShard {
+        ty: &'a str,
+        shard: ShardId,
+        grant: Grant,
+        session: SessionId,
+    },
+    Load {
+        grain: GrainForm<'a>,
+        slot: &'a str,
+        shard: ShardId,
+        epoch: Epoch,
+        session: SessionId,
+    },
     Write(WriteForm<'a>, Option<Slice<'a>>),
     Commit(Vec<PartForm<'a>>),
+    /// A write with its entries, and whether those are the same as before.
+    Listed(WriteForm<'a>, Option<Slice<'a>>, Slice<'a>, bool),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -77,8 +95,13 @@ impl<'a> From<&'a Op> for OpForm<'a> {
             Op::Load { ref grain, ref slot, shard, token: Token { epoch, session } } => {
                 Self::Load { grain: grain.into(), slot, shard, epoch, session }
             }
-            Op::Write { ref grain, ref slot, shard, token, version, ref value } => {
-                Self::Write(Write { grain, slot, shard, token, version }.into(), value.as_deref().map(Slice))
+            Op::Write { ref grain, ref slot, shard, token, version, ref value, ref entries } => {
+                let (write, value) =
+                    (Write { grain, slot, shard, token, version }.into(), value.as_deref().map(Slice));
+                match entries {
+                    None => Self::Write(write, value),
+                    Some(Brought { is_same, bytes }) => Self::Listed(write, value, Slice(bytes), *is_same),
+                }
             }
             Op::Commit(ref commit) => Self::Commit(commit.parts().iter().map(PartForm::from).collect()),
         }
@@ -145,10 +168,9 @@ impl<'a> OpReader<'a> {
                 let (grain, token) = (self.grain(grain)?, Token { epoch, session });
                 Op::Load { grain, slot: slot.into(), shard, token }
             }
-            OpForm::Write(WriteForm { grain, slot, shard, epoch, session, version }, value) => {
-                let (grain, token) = (self.grain(grain)?, Token { epoch, session });
-                let value = value.map(|Slice(value)| self.entry.slice_ref(value));
-                Op::Write { grain, slot: slot.into(), shard, token, version, value }
+            OpForm::Write(write, value) => self.write(write, value, None)?,
+            OpForm::Listed(write, value, Slice(bytes), is_same) => {
+                self.write(write, value, Some(Brought { is_same, bytes: self.entry.slice_ref(bytes) }))?
             }
             OpForm::Commit(forms) => {
                 // `collect` would make room for four parts, and most commits have one.
@@ -159,6 +181,18 @@ impl<'a> OpReader<'a> {
                 Op::Commit(Commit::new(parts).map_err(|error| error.to_string())?)
             }
         })
+    }
+
+    fn write(
+        &mut self,
+        form: WriteForm<'_>,
+        value: Option<Slice<'_>>,
+        entries: Option<Brought>,
+    ) -> Result<Op, String> {
+        let WriteForm { grain, slot, shard, epoch, session, version } = form;
+        let (grain, token) = (self.grain(grain)?, Token { epoch, session });
+        let value = value.map(|Slice(value)| self.entry.slice_ref(value));
+        Ok(Op::Write { grain, slot: slot.into(), shard, token, version, value, entries })
     }
 
     fn part(&mut self, PartForm { write, change, rows, sent, taken }: PartForm<'_>) -> Result<Part, String> {

@@ -29,14 +29,23 @@ fn commands() -> Vec<StateCommand> {
         StateCommand::Batch(vec![Op::Load { grain: text.clone(), slot: slot.clone(), shard, token }]),
         StateCommand::Batch(vec![
             Op::Write {
-                grain: int,
+                grain: int.clone(),
                 slot: slot.clone(),
                 shard: None,
                 token,
                 version: Version(4),
                 value: Some(Bytes::from_static(b"gold")),
+                entries: None,
             },
-            Op::Write { grain: text, slot, shard: Some(shard), token, version: Version(0), value: None },
+            Op::Write {
+                grain: text,
+                slot,
+                shard: Some(shard),
+                token,
+                version: Version(0),
+                value: None,
+                entries: None,
+            },
         ]),
         StateCommand::OldestLiving(SessionId(199)),
         StateCommand::Packed {
@@ -46,6 +55,15 @@ fn commands() -> Vec<StateCommand> {
         },
         StateCommand::Seal { target: "db".into(), only_if_empty: true },
         StateCommand::Packed { ops: Vec::new(), quota_bytes: 300, timed_limit: Some(9) },
+        StateCommand::Batch(vec![Op::Write {
+            grain: int,
+            slot: "s".into(),
+            shard: None,
+            token,
+            version: Version(4),
+            value: Some("v".into()),
+            entries: Some(millet_core::store::listing::Brought { is_same: true, bytes: "e".into() }),
+        }]),
     ]
 }
 
@@ -81,7 +99,7 @@ fn golden_bytes() {
     assert_eq!(commands, GOLDEN_COMMANDS);
     assert_eq!(replies, GOLDEN_REPLIES);
 }
-const GOLDEN_COMMANDS: [&str; 8] = [
+const GOLDEN_COMMANDS: [&str; 9] = [
     "010001000c7265616c6d2e506c61796572002a0770726f66696c6501ac0207c801",
     "010001010c7265616c6d2e506c617965720301ac02c801",
     "010001020c7265616c6d2e506c617965720104616e6e610770726f66696c650301ac0207c801",
@@ -99,6 +117,7 @@ const GOLDEN_COMMANDS: [&str; 8] = [
     ),
     "010302646201",
     "010400ac0209",
+    "010001050c7265616c6d2e506c61796572002a01730001ac0207c80104010176016501",
 ];
 const GOLDEN_REPLIES: [&str; 2] =
     ["010700040104676f6c640105020300000001ac020704c80105040506ac02c801", "0103080901660a016d"];

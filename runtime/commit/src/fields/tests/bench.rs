@@ -91,7 +91,7 @@ impl Bench {
     /// Replaces the table's header.
     pub(super) async fn set_value(self: &Arc<Self>, value: Bytes) {
         let version = loading::open(&**self, &self.slot(), BootTime::NEVER).await.unwrap().version;
-        store::write(&**self, &self.slot(), version, Some(&value), BootTime::NEVER).await.unwrap();
+        store::write(&**self, &self.slot(), version, (Some(&value), &[]), BootTime::NEVER).await.unwrap();
     }
 
     pub(super) fn fail_after(&self, passing: usize, failing: usize, error: StoreError) {

@@ -15,15 +15,13 @@ use tokio::{process::Command, time::timeout};
 
 use crate::cluster::{Cluster, MEMBERS};
 
-/// From the root of the repository.
-const RUNBOOK: &str = "docs/operate/bad-build.md";
 /// Of one block of commands. The longest waits for the job.
 const BLOCK_LIMIT: Duration = Duration::from_secs(1_200);
 
-pub(super) struct Operator {
+/// A shell with `milletctl`, which reaches one cluster.
+pub struct Operator {
     dir: PathBuf,
     env: Vec<(&'static str, String)>,
-    page: String,
     is_quiet: bool,
 }
 
@@ -31,23 +29,35 @@ impl Operator {
     /// Works in `dir`, with the `milletctl` beside this program.
     pub fn new(cluster: &Cluster, dir: &Path, is_quiet: bool) -> Result<Self> {
         let tools = std::env::current_exe()?.with_file_name("");
-        ensure!(tools.join("milletctl").exists(), "milletctl is not built; run `cargo xtask bad-deploy`");
+        ensure!(tools.join("milletctl").exists(), "milletctl is not built; start the run with `cargo xtask`");
         let env = vec![
             ("PATH", format!("{}:{}", tools.display(), std::env::var("PATH")?)),
             ("MILLET_ADMIN", Vec::from_iter(MEMBERS.map(|i| cluster.node(i).admin())).join(",")),
             ("MILLET_ENDPOINT", cluster.apis.join(",")),
             ("XDG_CONFIG_HOME", dir.display().to_string()),
         ];
-        let page = fs::read_to_string(RUNBOOK).with_context(|| format!("reading {RUNBOOK}"))?;
-        Ok(Self { dir: dir.into(), env, page, is_quiet })
+        Ok(Self { dir: dir.into(), env, is_quiet })
     }
 
-    /// Runs every `sh` block of the runbook. The first must set these variables, and is replaced by these values.
-    pub async fn follow_runbook(&self, values: &[(&str, u64)]) -> Result<()> {
-        let mut blocks =
-            self.page.split("```sh\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0));
+    /// Adds to its environment.
+    pub fn with_variables(mut self, variables: impl Iterator<Item = (&'static str, String)>) -> Self {
+        self.env.extend(variables);
+        self
+    }
+
+    /// A program in its folder and environment. It sees none of this machine's clusters or tokens.
+    pub fn command(&self, program: &str) -> std::process::Command {
+        let mut command = std::process::Command::new(program);
+        command.env_clear().envs(self.env.clone()).current_dir(&self.dir).stdin(Stdio::null());
+        command
+    }
+
+    /// Runs every `sh` block of a runbook. The first must set these variables, and is replaced by these values.
+    pub async fn follow_runbook(&self, runbook: &str, values: &[(&str, u64)]) -> Result<()> {
+        let page = fs::read_to_string(runbook).with_context(|| format!("reading {runbook}"))?;
+        let mut blocks = page.split("```sh\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0));
         let names = blocks.next().unwrap_or_default().lines().map(|line| line.split('=').next());
-        ensure!(names.eq(values.iter().map(|(name, _)| Some(*name))), "{RUNBOOK} must first set {values:?}");
+        ensure!(names.eq(values.iter().map(|(name, _)| Some(*name))), "{runbook} must first set {values:?}");
         let settings = String::from_iter(values.iter().map(|(name, value)| format!("{name}={value}\n")));
         let mut transcript = File::create(self.dir.join("runbook.txt"))?;
         for block in blocks {
@@ -60,11 +70,10 @@ impl Operator {
         Ok(())
     }
 
-    /// Runs a script until a command fails, and returns its output. It sees none of this machine's clusters or tokens.
+    /// Runs a script until a command fails, and returns its output.
     pub async fn run(&self, script: &str) -> Result<String> {
-        let mut shell = Command::new("sh");
-        shell.args(["-euc", script]).env_clear().envs(self.env.clone()).current_dir(&self.dir);
-        shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut shell = Command::from(self.command("sh"));
+        shell.args(["-euc", script]).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = shell.process_group(0).spawn()?;
         let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
         let output = timeout(BLOCK_LIMIT, child.wait_with_output()).await;
