@@ -90,6 +90,7 @@ impl Archive {
                 return Ok(());
             }
             ensure!(began.elapsed() < LIMIT, "the archive does not catch up");
+            // tidy: sleep: each look starts a process, which takes CPU time from the archiver
             std::thread::sleep(Duration::from_millis(500));
         }
     }

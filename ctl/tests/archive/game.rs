@@ -70,7 +70,7 @@ impl Game {
         (node.data_dir, node.snapshot_every) = (self.path(data).display().to_string(), 64);
         (node.peer_listen, node.admin_listen) = (self.peer.clone(), self.admin.clone());
         node.api_listen = String::new();
-        let builder = Kit::new().install(Node::builder().config(config).grain::<Chest>().counters());
+        let builder = Kit::new().gm().install(Node::builder().config(config).grain::<Chest>().counters());
         self.node = Some(builder.start().await.unwrap());
         until_ok("the store has tables", async || self.node().stored::<ChestService>().erase(0).await, LIMIT)
             .await;

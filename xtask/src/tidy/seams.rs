@@ -70,6 +70,7 @@ const NAMED: &[Named] = &[
             "stub-gen",
             "compat/contracts",
             "ctl",
+            "archive/src/archiver",
             "samples",
             "benches",
             "proof/fuzz",

@@ -29,7 +29,7 @@ pub(super) const URL: &str = "s3://saves/game";
 pub(super) struct S3 {
     server: Node,
     address: String,
-    /// The sockets that it leaves in /tmp.
+    /// The sockets that it leaves among the temporary files.
     litter: Vec<PathBuf>,
 }
 
@@ -51,7 +51,7 @@ impl S3 {
         ]);
         for (part, [http, grpc]) in PARTS.iter().zip(ports.as_chunks().0) {
             command.args([format!("-{part}.port={http}"), format!("-{part}.port.grpc={grpc}")]);
-            litter.push(format!("/tmp/seaweedfs-{part}-grpc-{grpc}.sock").into());
+            litter.push(std::env::temp_dir().join(format!("seaweedfs-{part}-grpc-{grpc}.sock")));
         }
         let s3 = Self { server: Node::new("s3", dir.join("s3.log")), address: addresses[6].clone(), litter };
         s3.server.start(command.envs(CREDENTIALS).current_dir(&data).stdin(Stdio::null()), |_| ())?;
