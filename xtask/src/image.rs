@@ -24,7 +24,7 @@ use crate::{
 pub const USAGE: &str = "       cargo xtask image";
 
 /// Programs without which there is no image; `.ci/install long` installs them.
-pub const TOOLS: [&str; 4] = ["buildah", "crun", "mmdebstrap", "strip"];
+pub const TOOLS: [&str; 5] = ["buildah", "crun", "mmdebstrap", "openssl", "strip"];
 /// What the images begin with: as much of `debian:…-slim` as a shell and the programs need. What runs on these packages
 /// runs on all of them.
 const PACKAGES: &str = "base-files,coreutils,dash,tar";
@@ -40,7 +40,7 @@ case "$*" in *millet-ctl/archive*) ;; *millet-ctl*) echo "the chart needs the fe
 case "$*" in *"--profile dist"*) to=target/dist ;; *) to=target/release ;; esac
 mkdir -p "$to" && cp /built/* "$to"
 # The real image of Rust has this file, which the next stage copies.
-mkdir -p /etc/ssl/certs && touch /etc/ssl/certs/ca-certificates.crt
+mkdir -p /etc/ssl/certs && cp /built/ca-certificates.crt /etc/ssl/certs
 "#;
 /// The project that `milletctl new` makes, and where it would take Millet from.
 const PROJECT: (&str, &str) = ("my-grains", "https://git.example/millet");
@@ -176,6 +176,12 @@ impl Shop {
         for name in ["millet", "milletctl", "realm"] {
             said(Command::new("strip").arg("-o").arg(built.join(name)).arg(bin.join(name)))?;
         }
+        // The client for S3 does not start without an authority, so there is one that has signed nothing.
+        let mut authority = Command::new("openssl");
+        authority.args(["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=nobody"]);
+        said(
+            authority.args(["-keyout", "../unused.key", "-out", "ca-certificates.crt"]).current_dir(&built),
+        )?;
         // What the sample does, a project's own program does as well.
         fs::hard_link(built.join("realm"), built.join(PROJECT.0))?;
         Ok(())
