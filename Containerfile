@@ -8,7 +8,7 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     cargo build --locked --profile dist -p millet -p millet-ctl -p realm --bins \
-    --features millet/bin,millet/otlp,millet/webtransport,millet-ctl/archive \
+    --features bin,otlp,webtransport,archive \
     && install -D -t /out target/dist/millet target/dist/milletctl target/dist/realm
 
 FROM debian:trixie-slim AS base

@@ -46,8 +46,12 @@ impl Bucket {
             let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
             let retry = RetryConfig { backoff, retry_timeout: RETRY_FOR, ..RetryConfig::default() };
             let store = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).build();
-            let (store, prefix) =
-                (store.map_err(|e| unfit(&e))?, Path::parse(prefix).map_err(|e| unfit(&e))?);
+            let no_client = |e| {
+                Error::Usage(format!(
+                    "{e}; check the variables AWS_…, and that the system has CA certificates"
+                ))
+            };
+            let (store, prefix) = (store.map_err(no_client)?, Path::parse(prefix).map_err(|e| unfit(&e))?);
             return Ok(Self { store: Arc::new(store), prefix, root: None });
         }
         let root = PathBuf::from(url.strip_prefix("file://").unwrap_or(url));
@@ -64,7 +68,7 @@ impl Bucket {
         let mut clusters = Vec::new();
         for folder in self.store.list_with_delimiter(Some(&self.prefix)).await?.common_prefixes {
             let name = folder.filename().unwrap_or_default().to_owned();
-            if name.rsplit_once('.').is_some_and(|(_, generation)| generation.parse::<u32>().is_ok()) {
+            if names::generation(&name).is_some() {
                 let bucket = self.within(&name);
                 clusters.push((name, Catalog::new(bucket.bases().await?, bucket.pieces(0).await?)));
             }

@@ -38,6 +38,8 @@ pub struct Source {
     /// A line that says how far the work is.
     pub progress: Arc<Mutex<String>>,
     pub(crate) catalog: Catalog,
+    /// The clusters of the same archive that were made after it.
+    pub(crate) later: Vec<Self>,
     pub(crate) world: World,
     bucket: Bucket,
     identities: Identities,
@@ -60,6 +62,7 @@ impl Source {
     /// `wanted` is the beginning of a cluster's id. It is needed if several clusters have written to the archive.
     pub async fn open(bucket: &Bucket, wanted: Option<&str>, identities: Identities) -> Result<Self, Error> {
         let mut clusters = bucket.clusters().await?;
+        let others = clusters.clone();
         let all =
             clusters.iter().map(|(name, catalog)| format!("{name} until {}", Time(catalog.newest_ms())));
         let all = Vec::from_iter(all).join(", ");
@@ -80,8 +83,21 @@ impl Source {
                 return Err(Error::Refused("it is empty; name the URL that the archiver was given".into()));
             }
         };
-        let (bucket, progress, runtime) = (bucket.within(&cluster), Arc::default(), Handle::current());
-        Ok(Self { cluster, progress, catalog, world: World::here(), bucket, identities, runtime })
+        let progress = Arc::<Mutex<String>>::default();
+        let source = |(cluster, catalog): (String, Catalog)| Self {
+            bucket: bucket.within(&cluster),
+            cluster,
+            progress: progress.clone(),
+            catalog,
+            later: Vec::new(),
+            world: World::here(),
+            identities: identities.clone(),
+            runtime: Handle::current(),
+        };
+        let later =
+            others.into_iter().filter(|(name, _)| names::generation(name) > names::generation(&cluster));
+        let later = later.map(&source).collect();
+        Ok(Self { later, ..source((cluster, catalog)) })
     }
 
     /// Writes the state at this time, or the newest, as an ordinary backup. `scratch` takes a copy of the store, and the

@@ -37,4 +37,4 @@ pub use catalog::{Catalog, Span};
 pub use error::Error;
 pub use fetch::{Moment, Source};
 pub use keys::{Encrypting, Identities, Recipients, generate_key};
-pub use restore::{NewCluster, Restored};
+pub use restore::{NewCluster, Restored, Workplace};

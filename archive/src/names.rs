@@ -14,10 +14,14 @@ pub(crate) fn folder(cluster: &str, generation: u32) -> String {
     format!("{}.{generation}", cluster.replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_"))
 }
 
+/// That of the cluster with this folder.
+pub(crate) fn generation(folder: &str) -> Option<u32> {
+    folder.rsplit_once('.')?.1.parse().ok()
+}
+
 /// Whether a cluster of this id has this folder.
 pub(crate) fn is_folder_of(name: &str, cluster: &str) -> bool {
-    let generation = name.rsplit_once('.').and_then(|(_, generation)| generation.parse().ok());
-    generation.is_some_and(|generation| name == folder(cluster, generation))
+    generation(name).is_some_and(|generation| name == folder(cluster, generation))
 }
 
 pub(crate) fn checksum(bytes: &[u8]) -> u64 {

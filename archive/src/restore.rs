@@ -36,7 +36,7 @@ pub struct NewCluster {
     pub ttl: Duration,
     /// `None`: the Unix time.
     pub generation: Option<u32>,
-    /// The types whose erased grains come back.
+    /// The erased grains that come back, and types of such.
     pub brought_back: Vec<String>,
 }
 
@@ -65,7 +65,7 @@ pub struct Restored {
 
 impl NewCluster {
     /// Refuses a directory that has anything, and else makes a folder in it for the restore's copies.
-    pub fn prepare(&self) -> Result<Scratch, Error> {
+    pub fn prepare(&self) -> Result<Workplace, Error> {
         let failed = |error: io::Error| Error::Refused(format!("{}: {error}", self.dir.display()));
         millet_core::world::Disk::create_dir(&millet_world::RealDisk, &self.dir).map_err(failed)?;
         for entry in std::fs::read_dir(&self.dir).map_err(failed)? {
@@ -73,11 +73,33 @@ impl NewCluster {
             if name != "lost+found" {
                 let dir = self.dir.display();
                 return Err(Error::Refused(format!(
-                    "{dir} is not empty: it has {name:?}; name an empty directory"
+                    "{dir} is not empty: it has {name:?}; name an empty directory, or clear it if a restore into it was interrupted"
                 )));
             }
         }
-        Scratch::new(&self.dir, "restoring-").map_err(failed)
+        let folder = self.dir.join("restoring");
+        std::fs::create_dir(&folder).map_err(failed)?;
+        Ok(Workplace { scratch: Scratch::new(&folder, "copies-").map_err(failed)?, folder })
+    }
+}
+
+/// The folder of a restore's copies. It is removed when this is dropped. If a kill leaves it, no node starts beside it.
+pub struct Workplace {
+    scratch: Scratch,
+    folder: PathBuf,
+}
+
+impl Workplace {
+    /// Only its owner can read it.
+    pub fn path(&self) -> &Path {
+        self.scratch.path()
+    }
+}
+
+impl Drop for Workplace {
+    fn drop(&mut self) {
+        // A node says what is left.
+        drop(std::fs::remove_dir_all(&self.folder));
     }
 }
 
@@ -88,12 +110,20 @@ impl Source {
         let (engine, file) = (Scratch::new(scratch, "state-")?, scratch.join("backup"));
         let (mut replay, moment) = self.replay(at_ms, engine.path())?;
         let known = replay.types();
-        if let Some(unknown) =
-            new.brought_back.iter().find(|name| known.iter().all(|ty| ty.as_str() != *name))
+        if let Some(unknown) = new
+            .brought_back
+            .iter()
+            .find(|name| known.iter().all(|ty| Some(ty.as_str()) != name.split('/').next()))
         {
             return Err(Error::Usage(format!("--bring-back: the cluster has no type {unknown:?}")));
         }
-        let (dropped, unread) = self.read_dropped(&moment)?;
+        let (mut dropped, mut unread) = self.read_dropped(moment.entry, moment.reached_ms)?;
+        for later in &self.later {
+            let Some(first) = later.catalog.pieces.first() else { continue };
+            let (done, holes) = later.read_dropped(first.after.state, first.until_ms)?;
+            dropped.add_later(&later.cluster, done);
+            unread.extend(holes.iter().map(|hole| format!("of the later cluster {} {hole}", later.cluster)));
+        }
         let dropped = self.reapply(dropped, &replay, &new.brought_back)?;
         self.tell("writing the restored state");
         // With the newest time, a clock that would give the dropped log's ids again is refused.
@@ -138,10 +168,10 @@ impl Source {
     }
 
     /// A gap or a damaged piece is the usual reason for restoring an earlier time, so it only is reported.
-    fn read_dropped(&self, moment: &Moment) -> Result<(Dropped, Vec<String>), Error> {
+    fn read_dropped(&self, after: u64, after_ms: u64) -> Result<(Dropped, Vec<String>), Error> {
         let (mut dropped, mut unread) = (Dropped::default(), Vec::new());
-        let (mut seen, mut seen_ms) = (moment.entry, moment.reached_ms);
-        let later = self.catalog.pieces.iter().filter(|piece| piece.last.state > moment.entry);
+        let (mut seen, mut seen_ms) = (after, after_ms);
+        let later = self.catalog.pieces.iter().filter(|piece| piece.last.state > after);
         let later = Vec::from_iter(later.copied());
         let hole = |from_ms, until_ms| format!("from {} to {}", Time(from_ms), Time(until_ms));
         for (number, (name, piece)) in later.iter().zip(self.pieces(&later)).enumerate() {

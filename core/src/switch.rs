@@ -1,11 +1,25 @@
 //! The rules that the proof can switch off. [`crate::control`] explains the switch and exports them.
 
-/// A rule that can be switched off; named as in proof/guarantees.md where it has a number.
-///
-/// It serves Millet's own proof, and grows with every release. Programs must not depend on its variants.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[repr(u8)]
-pub enum Rule {
+/// Declares [`Rule`], and the list of its variants.
+macro_rules! rules {
+    ($($(#[$doc:meta])* $rule:ident,)*) => {
+        /// A rule that can be switched off; named as in proof/guarantees.md where it has a number.
+        ///
+        /// It serves Millet's own proof, and grows with every release. Programs must not depend on its variants.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        #[repr(u8)]
+        pub enum Rule {
+            $($(#[$doc])* $rule,)*
+        }
+
+        impl Rule {
+            /// Every rule that can be switched off.
+            pub const ALL: [Rule; [$(Rule::$rule),*].len()] = [$(Rule::$rule),*];
+        }
+    };
+}
+
+rules! {
     /// Given-up grants stay dead.
     R1,
     /// A store is opened, which raises its floor, before anything is loaded or written.
@@ -301,156 +315,6 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Every rule that can be switched off.
-    pub const ALL: [Rule; 146] = [
-        Rule::R1,
-        Rule::R2,
-        Rule::R3,
-        Rule::R4,
-        Rule::R6,
-        Rule::R7,
-        Rule::R8,
-        Rule::R9,
-        Rule::R12,
-        Rule::R17,
-        Rule::R21,
-        Rule::R22,
-        Rule::R23,
-        Rule::R24,
-        Rule::Exit,
-        Rule::Fence,
-        Rule::Lease,
-        Rule::OwnTurn,
-        Rule::LogSync,
-        Rule::EpochKept,
-        Rule::SnowflakeSession,
-        Rule::E1First,
-        Rule::E1Proof,
-        Rule::E2Final,
-        Rule::E2Calls,
-        Rule::E3,
-        Rule::E4Current,
-        Rule::E4Unconfirmed,
-        Rule::E5,
-        Rule::E6,
-        Rule::E8,
-        Rule::E9,
-        Rule::E10,
-        Rule::E11,
-        Rule::E12,
-        Rule::E13Step,
-        Rule::E13Place,
-        Rule::E14,
-        Rule::E15,
-        Rule::E20Here,
-        Rule::E20Leaving,
-        Rule::E21Certain,
-        Rule::E21Again,
-        Rule::E22,
-        Rule::Remind,
-        Rule::G8,
-        Rule::P1,
-        Rule::P5,
-        Rule::P6,
-        Rule::P10,
-        Rule::T1,
-        Rule::T2,
-        Rule::T3,
-        Rule::T4,
-        Rule::T5,
-        Rule::T5Refusal,
-        Rule::T6,
-        Rule::T7,
-        Rule::T7Pass,
-        Rule::T8,
-        Rule::T8Again,
-        Rule::T8Age,
-        Rule::T8Output,
-        Rule::T9,
-        Rule::T10,
-        Rule::T10Start,
-        Rule::T10Order,
-        Rule::T11,
-        Rule::T12,
-        Rule::T12Park,
-        Rule::G11,
-        Rule::Gate,
-        Rule::E18,
-        Rule::E18Told,
-        Rule::E19,
-        Rule::E19Id,
-        Rule::E19Hint,
-        Rule::E19Again,
-        Rule::C7Lent,
-        Rule::C7End,
-        Rule::C7Crash,
-        Rule::C7Fresh,
-        Rule::C7Room,
-        Rule::T13,
-        Rule::T14,
-        Rule::T15,
-        Rule::T16,
-        Rule::T17,
-        Rule::D6Revoke,
-        Rule::D6Floor,
-        Rule::D6Claim,
-        Rule::Q1,
-        Rule::Q1Once,
-        Rule::Q1Plain,
-        Rule::Q2,
-        Rule::Q3,
-        Rule::Q4,
-        Rule::Q5,
-        Rule::Q6,
-        Rule::Q7,
-        Rule::Q8,
-        Rule::Q9,
-        Rule::Q10,
-        Rule::Q10Calls,
-        Rule::Q11,
-        Rule::Q11Reads,
-        Rule::S1,
-        Rule::S1Purge,
-        Rule::S2,
-        Rule::S3,
-        Rule::S3Switch,
-        Rule::S4,
-        Rule::S5,
-        Rule::PatchBase,
-        Rule::C7Parts,
-        Rule::Repeatable,
-        Rule::HookHeld,
-        Rule::N1,
-        Rule::N2,
-        Rule::N3,
-        Rule::N4,
-        Rule::N4Stop,
-        Rule::N5,
-        Rule::N6,
-        Rule::N6Redial,
-        Rule::W1,
-        Rule::W2,
-        Rule::G15,
-        Rule::W6,
-        Rule::W7,
-        Rule::W8,
-        Rule::W8Count,
-        Rule::W8Move,
-        Rule::W9,
-        Rule::W9Undo,
-        Rule::W9Guess,
-        Rule::W10,
-        Rule::W11,
-        Rule::K3Mark,
-        Rule::K3Fill,
-        Rule::K4,
-        Rule::K5,
-        Rule::A1,
-        Rule::A3,
-        Rule::A4,
-        Rule::G16,
-    ];
-
     /// The name that `MILLET_RULE_OFF` uses.
     pub fn name(self) -> String {
         format!("{self:?}")

@@ -27,12 +27,28 @@ const END: u8 = 5;
 
 /// Why a file is not a whole backup.
 #[derive(Debug, thiserror::Error)]
-#[error("not a whole backup: {why}, at byte {offset}; nothing of it may be used, take another backup")]
+#[error("{}", self.text())]
 pub struct BackupError {
     /// Where the frame that is wrong begins.
     pub offset: u64,
     /// What is wrong.
     pub why: String,
+}
+
+/// Such a file may well be whole.
+const ENCRYPTED: &str = "it is encrypted; open it with `milletctl archive decrypt` first";
+
+impl BackupError {
+    fn text(&self) -> String {
+        match self {
+            Self { why, .. } if why == ENCRYPTED => why.clone(),
+            Self { why, offset } => {
+                format!(
+                    "not a whole backup: {why}, at byte {offset}; nothing of it may be used, take another backup"
+                )
+            }
+        }
+    }
 }
 
 impl From<BackupError> for io::Error {
@@ -148,7 +164,7 @@ impl<R: Read> Reader<R> {
         let mut magic = [0; 8];
         reader.fill(&mut magic, "the file is shorter than its first eight bytes")?;
         if magic == *b"age-encr" {
-            return Err(reader.bad("it is encrypted, and `milletctl archive decrypt` reads it"));
+            return Err(reader.bad(ENCRYPTED));
         }
         if magic[..7] != MAGIC[..7] {
             return Err(reader.bad("it does not begin as a backup of Millet does"));

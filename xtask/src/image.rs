@@ -36,7 +36,7 @@ for unwanted in .git rust-toolchain.toml; do
     if [ -e "$unwanted" ]; then echo "the build context has $unwanted"; exit 1; fi
 done
 # The programs of the tests have this feature whatever is asked for.
-case "$*" in *millet-ctl/archive*) ;; *millet-ctl*) echo "the chart needs the feature millet-ctl/archive"; exit 1 ;; esac
+case "$*" in *,archive*) ;; *millet-ctl*) echo "the chart needs the feature archive"; exit 1 ;; esac
 case "$*" in *"--profile dist"*) to=target/dist ;; *) to=target/release ;; esac
 mkdir -p "$to" && cp /built/* "$to"
 # The real image of Rust has this file, which the next stage copies.

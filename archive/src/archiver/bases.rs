@@ -15,6 +15,7 @@ use crate::{
 
 /// So often the archive is listed again, which finds objects that somebody has removed.
 const LOOK_EVERY: Duration = Duration::from_secs(3600);
+const GLANCE_EVERY: Duration = Duration::from_secs(10);
 /// A base costs its member disk and time, so none begins while the log is further behind.
 const BEHIND: Duration = Duration::from_secs(30);
 /// The pause after a failure doubles up to this.
@@ -41,7 +42,18 @@ impl Run<'_> {
                     pause
                 }
             };
-            drop(timeout(wait, self.has_begun.notified()).await);
+            tokio::select! {
+                _ = timeout(wait, self.has_begun.notified()) => {}
+                () = self.until_bases_are_gone() => {}
+            }
+        }
+    }
+
+    /// Notices an archive that was emptied or replaced. It lists only the bases, which is cheap.
+    async fn until_bases_are_gone(&self) {
+        sleep(GLANCE_EVERY).await;
+        while !self.bucket.bases().await.is_ok_and(|bases| bases.is_empty()) {
+            sleep(GLANCE_EVERY).await;
         }
     }
 

@@ -53,7 +53,7 @@ pub enum Command {
 }
 
 /// Where an archive is.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub struct Place {
     /// A folder that exists, or s3://BUCKET/PREFIX with the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
     /// AWS_REGION and, for another server than Amazon's, AWS_ENDPOINT.
@@ -83,7 +83,7 @@ pub struct Run {
 }
 
 /// A moment of an archive.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub struct Moment {
     #[command(flatten)]
     pub place: Place,
@@ -118,7 +118,7 @@ pub struct Restore {
     /// The new cluster's generation. Only if the old one's is ahead of the clock, which is said then.
     #[arg(long, value_name = "N")]
     pub generation: Option<u32>,
-    /// A type whose grains are not erased again, because they erase themselves when their work is done.
-    #[arg(long, value_name = "TYPE")]
+    /// A grain that is not erased again, or a type whose grains erase themselves when their work is done.
+    #[arg(long, value_name = "TYPE[/KEY]")]
     pub bring_back: Vec<String>,
 }

@@ -38,6 +38,13 @@ impl Chest {
         self.receipts.insert(receipt, ()).await.map(drop)
     }
 
+    async fn expire(&mut self, ctx: &Ctx<Self>, after: Option<Duration>) -> Result<(), PlatformError> {
+        match after {
+            Some(after) => ctx.expire_after(after).await,
+            None => ctx.cancel_expiry().await,
+        }
+    }
+
     async fn burn(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         ctx.erase().await
     }
@@ -70,7 +77,8 @@ impl Game {
         (node.data_dir, node.snapshot_every) = (self.path(data).display().to_string(), 64);
         (node.peer_listen, node.admin_listen) = (self.peer.clone(), self.admin.clone());
         node.api_listen = String::new();
-        let builder = Kit::new().gm().install(Node::builder().config(config).grain::<Chest>().counters());
+        let builder =
+            Kit::new().gm().install(Node::builder().config(config).grain::<Chest>().counters().reminders());
         self.node = Some(builder.start().await.unwrap());
         until_ok("the store has tables", async || self.node().stored::<ChestService>().erase(0).await, LIMIT)
             .await;

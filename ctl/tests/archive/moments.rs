@@ -1,6 +1,6 @@
 //! A restore to an earlier time, and what it does about the log that it drops.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use millet::all::*;
 use millet_kit::{
@@ -27,9 +27,10 @@ async fn a4_a_restored_moment_has_no_later_change_but_the_erasures_and_gives_no_
     for user in ["ann", "bob"] {
         gm.grant(by(), user.into(), Goods([("gems".into(), 5)].into())).await.unwrap();
     }
-    for key in 1..=3 {
+    for key in 1..=6 {
         game.write(key, "before").await;
     }
+    game.chest(4).expire(Some(Duration::from_secs(86_400))).await.unwrap();
     // A moment lies a little after the commits that it has.
     game.archived().await;
     let at_ms = mark().await;
@@ -37,6 +38,15 @@ async fn a4_a_restored_moment_has_no_later_change_but_the_erasures_and_gives_no_
     game.chest(1).pay("order-17".into()).await.unwrap();
     game.node().stored::<ChestService>().erase(2).await.unwrap();
     game.chest(3).burn().await.unwrap();
+    game.chest(4).expire(None).await.unwrap();
+    game.chest(5).expire(Some(Duration::from_millis(1))).await.unwrap();
+    game.node().stored::<ChestService>().erase(6).await.unwrap();
+    until_async(
+        "it has expired",
+        async || game.chest(5).read().await.is_ok_and(|note| note.is_empty()),
+        LIMIT,
+    )
+    .await;
     let id = game.node().id_sequence("items").next().await.unwrap();
     gm.ban(by(), "bob".into(), 3_600, "cheats".into()).await.unwrap();
     gm.erase(by(), "ann".into()).await.unwrap();
@@ -49,7 +59,7 @@ async fn a4_a_restored_moment_has_no_later_change_but_the_erasures_and_gives_no_
     let restore =
         format!("archive restore archive --identity key --at {at_ms} --data-dir new --addr {}", game.peer);
     game.run(&format!("{restore} --bring-back game.Chets"), 2, "no type").await;
-    let said = game.run(&restore, 0, "reached").await;
+    let said = game.run(&format!("{restore} --bring-back game.Chest/6"), 0, "reached").await;
     let report = fs::read_to_string(game.path("new/dropped.json")).unwrap();
     for listed in ["game.Chest/2", "game.Chest/3", "ann", "cheats", "order-17"] {
         assert!(said.contains(listed) && report.contains(listed), "{listed}: {said}{report}");
@@ -57,18 +67,41 @@ async fn a4_a_restored_moment_has_no_later_change_but_the_erasures_and_gives_no_
     game.run(&restore, 1, "is not empty").await;
 
     game.start("new").await;
-    for (key, note) in [(1, "before"), (2, ""), (3, "")] {
+    for (key, note) in [(1, "before"), (2, ""), (3, ""), (4, "before"), (5, ""), (6, "before")] {
         assert_eq!(game.chest(key).read().await.unwrap(), note);
     }
-    assert!(game.node().id_sequence("items").next().await.unwrap() > id + 1_000);
+    game.run("data export game.Chest/4", 0, r#""millet.expiry","value":null"#).await;
     until_async("the kit has erased her again", async || !has_gems(&game, "ann").await, LIMIT).await;
     assert!(has_gems(&game, "bob").await);
 
     // A2: the restored cluster writes beside the old one.
     let (old, _archiver) = (game.spans().await, game.archiver(""));
     game.archived().await;
+    assert!(game.node().id_sequence("items").next().await.unwrap() > id + 1_000);
+    game.chest(1).burn().await.unwrap();
+    until_async("it is erased", async || game.chest(1).read().await.is_ok_and(|note| note.is_empty()), LIMIT)
+        .await;
+    game.archived().await;
     assert_eq!(game.spans().await[1..], old);
-    game.run("archive check archive --identity key", 1, "name one with --from").await;
-    assert!(game.values(&format!("--from {}", old[0]["cluster"].as_str().unwrap())).await > 0);
     game.stop().await;
+    assert!(game.values("").await > 0);
+    let again = restore.replace("dir new", "dir again");
+    game.run(&again, 1, "name one with --from").await;
+    game.run(
+        &format!("{again} --from {}", old[0]["cluster"].as_str().unwrap()),
+        0,
+        "game.Chest/1: the later cluster",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_node_starts_on_what_a_killed_restore_has_left() {
+    let (dir, mut config) = (tempfile::tempdir().unwrap(), crate::steady::steady());
+    fs::create_dir(dir.path().join("restoring")).unwrap();
+    let node = &mut config.node;
+    node.data_dir = dir.path().display().to_string();
+    [node.peer_listen, node.api_listen, node.admin_listen] = ["127.0.0.1:0"; 3].map(String::from);
+    let refusal = millet::Node::builder().config(config).start().await.err().unwrap();
+    assert!(refusal.to_string().contains("restore again"), "{refusal}");
 }

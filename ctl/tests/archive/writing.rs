@@ -45,6 +45,17 @@ async fn a1_members_hold_the_log_while_the_storage_is_away_and_what_is_lost_show
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_is_emptied_gets_a_new_base() {
+    let mut game = Game::new().await;
+    let _archiver = game.archiver("");
+    game.archived().await;
+    fs::rename(game.path("archive"), game.path("old")).unwrap();
+    fs::create_dir_all(game.path("archive")).unwrap();
+    game.archived().await;
+    game.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a5_two_archivers_remove_old_objects_and_keep_the_newest_moment() {
     let mut game = Game::new().await;
     let mut archivers = [(); 2].map(|()| game.archiver("--base-every 1s --keep 1s"));

@@ -92,7 +92,11 @@ pub(super) async fn check(moment: &Moment, scratch: Option<&Path>) -> Result<Ans
         generation,
         brought_back,
     };
-    let made = make(moment, new).await?;
+    // A scheduled check follows the cluster that writes now.
+    let url = &moment.place.url;
+    let clusters = async { Bucket::open(url)?.clusters().await }.await.map_err(|e| trouble::of(&e, url))?;
+    let from = moment.from.clone().or(clusters.into_iter().next().map(|(name, _)| name));
+    let made = make(&Moment { from, ..moment.clone() }, new).await?;
     let value = json!({ "reached_ms": made.moment.reached_ms, "values": made.values, "passed_over": made.moment.passed_over });
     let answer = Answer::value(value, summary(&made, &[("check", "it was restored".into())]), Vec::new());
     // The next unusable object may have no way around it.

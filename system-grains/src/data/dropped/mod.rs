@@ -25,6 +25,7 @@ use serde::Deserialize;
 pub use self::reapply::Reapplied;
 use crate::data::{
     erase::{ERASED, ERASED_ITSELF},
+    expiry::{self, Expiry},
     system::COUNTERS,
 };
 
@@ -40,6 +41,10 @@ const GM: &str = "kit.Gm";
 pub struct Dropped {
     /// The erased grains, each with whether only it has asked for that.
     erased: BTreeMap<GrainId, bool>,
+    /// The last expiry that each grain has set or cancelled.
+    expiries: BTreeMap<GrainId, Option<Expiry>>,
+    /// What later clusters have erased, each with that cluster.
+    erased_elsewhere: Vec<(String, String)>,
     /// The users that the kit has erased.
     users: BTreeSet<String>,
     /// The ban in each user's last record, if that has one.
@@ -67,12 +72,29 @@ impl Dropped {
     pub fn wants(Write { grain, slot, .. }: Write<'_>) -> bool {
         matches!(
             (grain.ty.as_str(), slot),
-            (_, ERASED | ERASED_ITSELF | RECEIPTS)
+            (_, ERASED | ERASED_ITSELF | RECEIPTS | expiry::NAME)
                 | (COUNTERS, SEQUENCES)
                 | ("millet.User", "session")
                 | ("millet.Bans", "bans")
                 | (GM, "log")
         )
+    }
+
+    /// Adds what a later cluster of the same archive has done. It may be an earlier restore, or a stranger. So its erasures
+    /// are only listed.
+    pub fn add_later(&mut self, cluster: &str, later: Self) {
+        let erased = later.erased.keys().map(GrainId::to_string).chain(later.users);
+        self.erased_elsewhere
+            .extend(erased.map(|name| (name, format!("the later cluster {cluster} has erased it"))));
+        self.user_bans.extend(later.user_bans);
+        self.address_bans.extend(later.address_bans);
+        self.receipts.extend(later.receipts);
+        for (bucket, sequences) in later.sequences {
+            for (key, free) in sequences {
+                let known = self.sequences.entry(bucket.clone()).or_default().entry(key).or_default();
+                *known = u64::max(*known, free);
+            }
+        }
     }
 
     /// Takes one part of a dropped commit, in the order of the log.
@@ -83,6 +105,14 @@ impl Dropped {
             (_, ERASED | ERASED_ITSELF) => {
                 *self.erased.entry(grain.clone()).or_insert(true) &= slot == ERASED_ITSELF
             }
+            (_, expiry::NAME) => match part.value() {
+                Some(value) => self.expiries.extend(Expiry::decode(value).map(|last| (grain.clone(), last))),
+                // The erasure ends. Its decision alone may have been refused.
+                None if self.expiries.get(grain) == Some(&Some(Expiry::FINAL)) => {
+                    self.erased.entry(grain.clone()).or_insert(true);
+                }
+                None => {}
+            },
             (_, RECEIPTS) => {
                 let is_state = part
                     .value()

@@ -20,7 +20,7 @@ use crate::{
     data::{
         erase::spare_tasks,
         error::DataError,
-        expiry::Expiry,
+        expiry::{self, Expiry},
         stores::{DEFAULT, Held, Stores},
     },
     reminders::export::{self, LAST_ERA, ROOTS, STATE, StoredPage},
@@ -54,7 +54,7 @@ struct Target {
 }
 
 impl Dropped {
-    /// `token` is above all that `store` has seen, and `types` are those of its cluster. The erased grains of the types
+    /// `token` is above all that `store` has seen, and `types` are those of its cluster. The erased grains and types
     /// `brought_back` stay as they were at the restored time.
     ///
     /// Cancel safety: the state must be thrown away.
@@ -77,7 +77,11 @@ impl Dropped {
         done.receipts =
             self.receipts.iter().map(|(grain, receipt)| (grain.to_string(), receipt.clone())).collect();
 
-        let erased = self.erase(&target, brought_back, &mut done).await?;
+        let erased = self.erase(&target, (types, brought_back), &mut done).await?;
+        done.not_erased.extend(self.erased_elsewhere.clone());
+        for (grain, last) in &self.expiries {
+            target.put_off_expiry(grain, *last).await?;
+        }
         for user in &self.users {
             match target.order_erasure(user, now_ms).await {
                 Ok(()) => done.erased_users.push(user.clone()),
@@ -99,7 +103,7 @@ impl Dropped {
     async fn erase(
         &self,
         target: &Target,
-        brought_back: &[String],
+        (types, brought_back): (&[GrainType], &[String]),
         done: &mut Reapplied,
     ) -> Result<BTreeSet<GrainId>, DataError> {
         sabotage!(A4, return Ok(BTreeSet::new()));
@@ -115,14 +119,18 @@ impl Dropped {
             {
                 continue;
             }
-            let refusal = match brought_back.iter().any(|name| name == ty) {
-                true => Err(DataError::Refused("its type is brought back".into())),
+            let refusal = match brought_back.iter().any(|name| name == ty || *name == grain.to_string()) {
+                true => Err(DataError::Refused("it is brought back".into())),
                 false => spare_tasks(&stores, (grain, None), Expiry::FINAL).await,
             };
             match refusal {
                 Ok(()) => {
                     store::erase(&*target.store, grain, None, target.token).await?;
-                    done.erased.push(grain.to_string());
+                    let renamed = "its type did not exist yet; if that was renamed, erase it by its old name";
+                    match types.contains(&grain.ty) {
+                        true => done.erased.push(grain.to_string()),
+                        false => done.not_erased.push((grain.to_string(), renamed.into())),
+                    }
                     erased.insert(grain.clone());
                 }
                 Err(DataError::Refused(why)) => done.not_erased.push((grain.to_string(), why)),
@@ -144,6 +152,17 @@ impl Target {
         let version = self.store.open(grain, slot, self.token).await?.version;
         let write = Held { grain, shard: None, token: self.token }.write(slot, version);
         self.store.commit(Commit::new(vec![change(Part::new(write, value))])?).await
+    }
+
+    /// An expiry that was later cancelled or renewed must not erase its grain when the cluster starts. Its reminder finds the
+    /// new time, or none.
+    async fn put_off_expiry(&self, grain: &GrainId, last: Option<Expiry>) -> Result<(), DataError> {
+        let restored = Expiry::of(&self.store.look(grain, expiry::NAME).await?)?;
+        if restored.is_some_and(|old| old != Expiry::FINAL && last.is_none_or(|new| new.at_ms > old.at_ms)) {
+            let stored = self.store.open(grain, expiry::NAME, self.token).await?;
+            expiry::write(&*self.store, Held { grain, shard: None, token: self.token }, stored, last).await?;
+        }
+        Ok(())
     }
 
     /// Leaves a message that makes the kit erase a user, with a new record in its audit log.

@@ -191,7 +191,7 @@ impl HeldGrain {
         let Some(expiry) = due(&stored, &self.grain.node)? else {
             return Ok(erase::remove_void_tables(store, self.held()).await?);
         };
-        // A restored grain has its own time of expiry, so only a decided erasure leaves a trace.
+        // The log shows other expiries by their state.
         self.probe(expiry, (expiry == Expiry::FINAL).then_some(erase::ERASED_ITSELF)).await?;
         // Or a grain that is half erased could renew.
         expiry::write(store, self.held(), stored, Some(Expiry::FINAL)).await?;

@@ -66,6 +66,13 @@ impl Replicated {
     ) -> Result<Stores, StartError> {
         let cluster = (!config.cluster.id.is_empty()).then(|| config.cluster.id.clone());
         let dir = Path::new(&config.node.data_dir);
+        // An empty cluster would start there, in place of the restored one.
+        if world.disk.list(&dir.join("restoring")).is_ok() {
+            let dir = dir.display();
+            return Err(StartError::Check(format!(
+                "{dir} has a restore that has not ended; if it was interrupted, clear the directory and restore again"
+            )));
+        }
         let members = if config.is_alone() { vec![own.to_owned()] } else { config.node.members.clone() };
         let (node, member, _data_dir) = if config.roles()?.contains(&Role::Meta) {
             let member = start_member(world, config, cluster, dir, own).await?;
