@@ -40,12 +40,27 @@ impl BackupReader {
     }
 
     fn write(&self, op: Op) -> Result<Done, StoreError> {
-        let read_only = || StoreError::Unsupported("a backup is only read".into());
         let mut state = self.writer.as_ref().ok_or_else(read_only)?.lock();
         let (index, command) = (state.applied().index + 1, Some(StateCommand::Batch(vec![op]).encode()));
         let entry = ApplyEntry { index, log_id: Bytes::new(), membership: None, command, wanted: true };
         let reply = state.apply(vec![entry]).map_err(unreadable)?.pop().unwrap_or_default();
         StateReply::decode(&reply).ok().and_then(|mut reply| reply.0.pop()).ok_or_else(unanswered)?
+    }
+
+    fn set<'a>(&'a self, write: Write<'a>, value: Option<Bytes>) -> Answer<'a, Version> {
+        let Write { grain, slot, shard, token, version } = write;
+        let op = Op::Write {
+            grain: grain.clone(),
+            slot: slot.into(),
+            shard,
+            token,
+            version,
+            value,
+            entries: None,
+        };
+        Box::pin(async {
+            if let Done::Written(version) = self.write(op)? { Ok(version) } else { Err(unanswered()) }
+        })
     }
 
     fn ask(&self, query: Query) -> Result<Found, StoreError> {
@@ -134,15 +149,15 @@ impl StateStore for BackupReader {
     }
 
     fn open_shard<'a>(&'a self, _: &'a GrainType, _: ShardId, _: Grant, _: SessionId) -> Answer<'a, ()> {
-        read_only()
+        Box::pin(async { Err(read_only()) })
     }
 
-    fn save<'a>(&'a self, _: Write<'a>, _: Bytes) -> Answer<'a, Version> {
-        read_only()
+    fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> Answer<'a, Version> {
+        self.set(write, Some(value))
     }
 
-    fn clear<'a>(&'a self, _: Write<'a>) -> Answer<'a, Version> {
-        read_only()
+    fn clear<'a>(&'a self, write: Write<'a>) -> Answer<'a, Version> {
+        self.set(write, None)
     }
 
     fn has_tables(&self) -> bool {
@@ -150,6 +165,6 @@ impl StateStore for BackupReader {
     }
 }
 
-fn read_only<T>() -> Answer<'static, T> {
-    Box::pin(async { Err(StoreError::Unsupported("a backup is only read".into())) })
+fn read_only() -> StoreError {
+    StoreError::Unsupported("a backup is only read".into())
 }
