@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::join_all;
 use millet::{
     NodeId,
     config::{Config, reload::RELOADED},
@@ -164,6 +165,18 @@ async fn a_new_bound_counts_the_activations_that_are_there_and_can_be_lifted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_bound_on_memory_ends_idle_grains() {
+    let file = SettingsFile::new("");
+    let node = file.start().await;
+    for key in 0..300 {
+        node.get::<BoardService>(key.to_string()).post().await.expect("there is no bound");
+    }
+    assert_eq!(node.runtime().stats().shed, 0);
+    file.reload(&node, "max_memory_bytes = 1000000").await;
+    until_async("idle grains end", async || node.runtime().stats().shed > 0, LIMIT).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_limits_of_mailboxes_and_turns_reload() {
     let file = SettingsFile::new("");
     let node = file.start().await;
@@ -253,6 +266,19 @@ async fn a_new_weight_reaches_every_caller_and_the_leaders_plans_within_the_sess
     files[2].reload(node, "").await;
     until_async("every node knows the default again", async || all_see(100), LIMIT).await;
     assert_eq!(node.directory().living_session(), session);
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rebalancing_begins_when_the_file_turns_it_on() {
+    let (cluster, files) = cluster().await;
+    let giver = &cluster.nodes[0];
+    join_all((0..150_u64).map(async |key| giver.get::<CounterService>(key).add(1).await.expect("saved")))
+        .await;
+    files[2].reload(&cluster.nodes[2], "weight = 1000").await;
+    assert_eq!(giver.runtime().stats().rebalance_planned, 0);
+    files[0].reload(giver, "rebalance = 'on'").await;
+    until_async("grains move", async || giver.runtime().stats().rebalance_planned > 0, LIMIT).await;
     cluster.end().await;
 }
 
