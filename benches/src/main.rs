@@ -8,6 +8,7 @@
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
 //! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends. `sleeping`: many sleeping tasks.
 //! `orders`: grains with an index. `filling`: a deploy that adds that index. `archiving`: what an archive costs.
+//! `game`: a whole game, on the kit and on Nakama.
 
 mod archiving;
 mod bare;
@@ -18,6 +19,7 @@ mod drive;
 mod edge;
 mod filling;
 mod floors;
+mod game;
 mod host;
 mod memory;
 mod moves;
@@ -50,6 +52,7 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches sweep NAME POINT [--smoke] [--callers N] [--seconds N]
        millet-benches counts
        millet-benches count NAME OPS
+       millet-benches game-counts [--smoke] [--callers N]
        millet-benches reminders kill|idle COUNT
        millet-benches timed COUNT GRAINS AFTER_S SPREAD_S
        millet-benches sleeping COUNT GRAINS AFTER_S
@@ -80,6 +83,7 @@ fn act(words: &[&str]) -> Result<()> {
         ["sweep", name, point, size @ ..] => sweep(name, point, Size::parse(size)?)?,
         ["counts"] => println!("{}", serde_json::to_string(COUNTS)?),
         ["count", name, ops] => count(name, ops.parse().context("OPS is a number")?)?,
+        ["game-counts", size @ ..] => print!("{}", game::counts::run(Size::parse(size)?)?),
         ["reminders", "kill", count] => {
             println!("{}", reminders::kill(count.parse().context("COUNT is a number")?)?)
         }
@@ -108,6 +112,7 @@ fn act(words: &[&str]) -> Result<()> {
             drop(child::end_with_parent());
             drive::in_pool(floors::net::serve(|grpc, tcp| child::say_ready(&format!("{grpc} {tcp}"))))?;
         }
+        ["child", "game", setup] => game::node::run(setup)?,
         ["child", "edge", task] => edge::run(task)?,
         ["child", words @ ..] => host::run(words)?,
         _ => bail!("{USAGE}"),

@@ -23,9 +23,23 @@ where
     T: Send + 'static,
     Work: Future<Output = Result<T>> + Send + 'static,
 {
+    with_node_in(builder, |_| (), work)
+}
+
+/// As [`with_node`], in a world that `adapt` has changed.
+pub fn with_node_in<T, Work>(
+    builder: NodeBuilder,
+    adapt: impl FnOnce(&mut World),
+    work: impl FnOnce(Arc<Node>) -> Work + Send + 'static,
+) -> Result<T>
+where
+    T: Send + 'static,
+    Work: Future<Output = Result<T>> + Send + 'static,
+{
     let grains = grain_pool().build()?;
     let io = network_pool()?;
-    let world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
+    let mut world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
+    adapt(&mut world);
     let launch = io.spawn(builder.launch_in(world));
     let task = grains.spawn(async move {
         let node = Arc::new(launch.await.context("starting the node panicked")??);

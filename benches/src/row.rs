@@ -15,7 +15,8 @@ pub type Figures = Vec<(&'static str, f64)>;
 pub struct Size {
     /// The small form: shows that the row runs, measures nothing.
     pub smoke: bool,
-    callers: Option<u64>,
+    /// What `--callers` says.
+    pub callers: Option<u64>,
     seconds: Option<u64>,
 }
 
@@ -84,7 +85,7 @@ pub struct Side {
     /// Does the work once, in a process of its own.
     #[serde(skip)]
     pub run: fn(Size) -> Result<Figures>,
-    /// A program that must be installed.
+    /// A program that must be installed, or `$` and the environment variable that has its path.
     needs: Option<&'static str>,
     /// `--no-peers` and `--smoke` leave it out.
     is_peer: bool,

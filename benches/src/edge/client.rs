@@ -39,7 +39,7 @@ impl Client {
         let mut client = Self { kind: setup.kind, socket, rest: BytesMut::new() };
         match setup.kind {
             Kind::Bare => {}
-            Kind::Millet => client.log_in(user, setup.work).await?,
+            Kind::Millet => client.join_room(user, setup.work).await?,
             Kind::SocketIo => {
                 client.expect(b"0").await?;
                 client.socket.send(TEXT, b"40").await?;
@@ -95,10 +95,20 @@ impl Client {
         Ok(())
     }
 
-    async fn log_in(&mut self, user: u64, work: Work) -> Result<()> {
+    /// A client of Millet that has made the handshake, and is not logged in.
+    pub async fn greet(socket: Socket) -> Result<Self> {
+        let mut client = Self { kind: Kind::Millet, socket, rest: BytesMut::new() };
+        client.shake_hands().await.map(|()| client)
+    }
+
+    async fn shake_hands(&mut self) -> Result<()> {
         self.send(HANDSHAKE, br#"{"sys":{"millet":{"version":1,"pieces":true}}}"#).await?;
         self.expect(&[HANDSHAKE]).await?;
-        self.send(ACK, &[]).await?;
+        self.send(ACK, &[]).await
+    }
+
+    async fn join_room(&mut self, user: u64, work: Work) -> Result<()> {
+        self.shake_hands().await?;
         self.call("bench.Door.enter", &format!(r#"{{"user":{user}}}"#)).await?;
         self.call(&format!("bench.Door/{}.join", 1 + user % DOORS), "{}").await?;
         let view = match work {
@@ -106,16 +116,22 @@ impl Client {
             Work::View => "bench.Stage/0.scene",
             Work::Near { .. } => "bench.Zone/0.near",
         };
-        self.call("millet.watch", &format!(r#"{{"id":1,"view":"{view}"}}"#)).await
+        self.call("millet.watch", &format!(r#"{{"id":1,"view":"{view}"}}"#)).await.map(drop)
     }
 
-    async fn call(&mut self, route: &str, body: &str) -> Result<()> {
+    /// Makes a call on Millet, and returns its answer. Pushes that come before it are dropped.
+    pub async fn call(&mut self, route: &str, body: &str) -> Result<BytesMut> {
         self.send(DATA, &[&[0, 1, route.len() as u8], route.as_bytes(), body.as_bytes()].concat()).await?;
-        while !matches!(self.next().await?[..], [DATA, _, _, _, RESPONSE, ..]) {}
-        Ok(())
+        loop {
+            let mut packet = self.next().await?;
+            if let [DATA, _, _, _, RESPONSE, _id, ..] = packet[..] {
+                return Ok(packet.split_off(6));
+            }
+        }
     }
 
     async fn send(&mut self, kind: u8, body: &[u8]) -> Result<()> {
-        self.socket.send(BINARY, &[&[kind, 0, 0, u8::try_from(body.len())?], body].concat()).await
+        let [high, low] = u16::try_from(body.len())?.to_be_bytes();
+        self.socket.send(BINARY, &[&[kind, 0, high, low], body].concat()).await
     }
 }

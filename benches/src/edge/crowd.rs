@@ -10,7 +10,11 @@ use std::{
 use anyhow::{Context, Error, Result, ensure};
 use futures::future::try_join_all;
 use parking_lot::{Condvar, Mutex};
-use tokio::{net::TcpSocket, runtime::Runtime, time::timeout};
+use tokio::{
+    net::{TcpSocket, TcpStream},
+    runtime::Runtime,
+    time::timeout,
+};
 use tokio_rustls::{
     TlsConnector,
     rustls::{
@@ -228,6 +232,13 @@ fn connector(pem: &str) -> Result<TlsConnector> {
 fn socket(user: u64) -> Result<TcpSocket> {
     let tcp = TcpSocket::new_v4()?;
     tcp.bind(([127, 0, user.to_le_bytes()[0], 1], 0).into())?;
+    Ok(tcp)
+}
+
+/// Connects from one of 256 addresses, as [`socket`] chooses it.
+pub async fn connect(server: SocketAddr, user: u64) -> Result<TcpStream> {
+    let tcp = socket(user)?.connect(server).await?;
+    tcp.set_nodelay(true)?;
     Ok(tcp)
 }
 

@@ -6,14 +6,14 @@
 //! which each client sees a part, and `zone` Millet's grain for it.
 
 mod bare;
-mod client;
+pub mod client;
 pub mod crowd;
 pub mod field;
 mod gateway;
 pub mod rig;
 pub mod scene;
 pub mod server;
-mod socket;
+pub mod socket;
 pub mod usage;
 mod zone;
 

@@ -8,7 +8,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 pub const TEXT: u8 = 1;
 /// The opcode of a binary frame.
 pub const BINARY: u8 = 2;
-const CLOSE: u8 = 8;
+/// The opcode of a last frame.
+pub const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 /// The least room for one read.

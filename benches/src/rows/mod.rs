@@ -6,6 +6,7 @@ mod ask_one;
 pub mod commit;
 mod edge;
 mod failover;
+mod game;
 mod idle_bytes;
 mod idle_cluster;
 mod index;
@@ -67,4 +68,6 @@ pub const ROWS: &[Row] = &[
     edge::view::ROW,
     edge::near::ROW,
     edge::slow::ROW,
+    game::CALLS,
+    game::STORM,
 ];

@@ -4,7 +4,7 @@ mod data;
 mod grains;
 mod leases;
 
-pub use self::data::{Load, Rig, Store, rank::install as install_boards, seconds, wait};
+pub use self::data::{Load, Rig, Store, Usage, cpu_us, rank::install as install_boards, seconds, wait};
 use crate::sweep::Sweep;
 
 /// Every sweep, in the order in which they are printed.

@@ -35,8 +35,11 @@ impl Side {
     }
 }
 
-/// Whether a program can be started by its name.
+/// Whether a program can be started by its name. `$NAME` stands for the path in that environment variable.
 pub fn is_installed(program: &str) -> bool {
+    if let Some(variable) = program.strip_prefix('$') {
+        return std::env::var_os(variable).is_some_and(|path| Path::new(&path).is_file());
+    }
     let folders = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&folders).any(|folder| folder.join(program).is_file())
 }

@@ -16,4 +16,5 @@ mod usage;
 pub use self::{
     load::Load,
     rig::{Rig, Store, seconds, wait},
+    usage::{Usage, cpu_us},
 };
