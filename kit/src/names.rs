@@ -194,7 +194,11 @@ pub struct Names {
 
 #[millet::grain(name = "kit.Names", key = int)]
 impl Names {
-    async fn insert(&mut self, named: Named) -> Result<(), PlatformError> {
+    async fn insert(&mut self, ctx: &Ctx<Self>, named: Named) -> Result<(), PlatformError> {
+        // All names pass this one grain, which would otherwise wait for a read of each.
+        if let Some(scan) = self.rows.filter_keys() {
+            ctx.spawn_unawaited(scan);
+        }
         self.rows.insert(named.into_row_key(), ()).await.map(drop)
     }
 

@@ -46,8 +46,9 @@ impl ChatLog {
         }
         let id = message.id.max(*self.last_id + 1);
         *self.last_id = id;
-        self.threads.insert(id, thread.clone()).await?;
-        self.messages.insert((thread, id), ChatMessage { id, ..message }).await?;
+        // No row has this id, so neither table is read.
+        self.threads.insert_unread(id, thread.clone());
+        self.messages.insert_unread((thread, id), ChatMessage { id, ..message });
         Ok(id)
     }
 

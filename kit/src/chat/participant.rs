@@ -1,5 +1,6 @@
 //! One user's side of the chat. The grain's key is the actor of every client's method.
-//! A message is stored in one transaction with the checks of blocks or membership. Its pushes follow by a send.
+//! A message is stored in one transaction with the checks of blocks or membership. Its pushes follow the commit, and
+//! are stored only if they cannot leave at once.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -240,7 +241,7 @@ impl Chat {
         Ok(id)
     }
 
-    /// Passes a stored message to those of `users` who are online. The grain sends this to itself.
+    /// Passes a stored message to those of `users` who are online.
     async fn announce(
         &mut self,
         ctx: &Ctx<Self>,
@@ -325,8 +326,17 @@ impl Chat {
     ) -> CallResult<u64, KitError> {
         let id = ctx.get::<ChatLogService>(user_log(&message.from)).append(thread, message.clone()).await?;
         self.own.last_id = id;
-        ctx.send::<Chat>(ctx.key()).announce(message, users)?;
+        ctx.after_commit(|chat, ctx| Box::pin(chat.announce_or_send(ctx, message, users)));
         Ok(id)
+    }
+
+    /// A send outlasts an outage of the index of online users.
+    async fn announce_or_send(&mut self, ctx: &Ctx<Self>, message: ChatMessage, users: Vec<String>) {
+        if self.announce(ctx, message.clone(), users.clone()).await.is_err()
+            && let Err(error) = ctx.send::<Chat>(ctx.key()).announce(message, users)
+        {
+            tracing::warn!(%error, "a chat message is stored, but not pushed");
+        }
     }
 
     fn listed(&self) -> Vec<Conversation> {

@@ -1,11 +1,12 @@
 //! One user's friends, requests and blocks. The grain's key is the actor of every client's method.
-//! Events follow by sends, so no client hears of a change that is not stored.
+//! No client hears of a change that is not stored: relations are pushed by sends, and presence after the index has it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::{join_all, try_join_all};
 use millet::all::*;
 use serde::Serialize;
+use tokio::time::timeout;
 
 use super::{
     contacts::{Act, Contact, Counts, Relation},
@@ -27,6 +28,8 @@ const REQUESTS_WINDOW_MS: u64 = 60 * 60 * 1000;
 const CLOSE_CONTACTS: usize = 50;
 /// Names, or rows of a board, in one answer.
 const PAGE_ROWS: usize = 100;
+/// A login or logout waits so long for the pushes to friends. Then a send takes over, so a lost node delays it no further.
+const PUSH_WAIT: Duration = Duration::from_millis(250);
 
 /// The grain `kit.Friends/USER`.
 #[derive(Grain)]
@@ -209,12 +212,10 @@ impl Friends {
         self.set_online(ctx, false).await
     }
 
-    /// Pushes the user's presence to the friends who are online. The grain sends this to itself.
+    /// Pushes the user's presence, unless a later one has overtaken it. The grain sends this to itself.
     async fn announce(&mut self, ctx: &Ctx<Self>, is_online: bool) -> Result<(), PlatformError> {
-        let event = &PresenceChanged { user: ctx.text_key().to_owned(), is_online };
-        let online = listed_online(ctx, self.friend_ids()).await?;
-        let pushes = online.into_iter().map(|user| async move { ctx.user(user).push(event).await.map(drop) });
-        join_all(pushes).await.into_iter().collect()
+        let is_listed = !listed_online(ctx, vec![ctx.text_key().to_owned()]).await?.is_empty();
+        if is_listed == is_online { self.push_presence(ctx, is_online).await } else { Ok(()) }
     }
 
     /// Pushes a relation that another user has changed. The grain sends this to itself.
@@ -301,13 +302,21 @@ impl Friends {
     }
 
     /// The index has the user before the login is answered. So a friend who logs in at the same time either finds the
-    /// user with `online`, or gets the event.
+    /// user with `online`, or gets the event. After a crash Millet calls JOINED or LEFT again, so no event is lost.
     async fn set_online(&self, ctx: &Ctx<Self>, is_online: bool) -> Result<(), PlatformError> {
         presence::store(ctx, ctx.text_key(), is_online).await?;
-        if self.sizes().friends > 0 {
+        if !matches!(timeout(PUSH_WAIT, self.push_presence(ctx, is_online)).await, Ok(Ok(()))) {
             ctx.send::<Friends>(ctx.key()).announce(is_online)?;
         }
         Ok(())
+    }
+
+    /// Tells the friends who are online.
+    async fn push_presence(&self, ctx: &Ctx<Self>, is_online: bool) -> Result<(), PlatformError> {
+        let event = &PresenceChanged { user: ctx.text_key().to_owned(), is_online };
+        let online = listed_online(ctx, self.friend_ids()).await?;
+        let pushes = online.into_iter().map(|user| async move { ctx.user(user).push(event).await.map(drop) });
+        join_all(pushes).await.into_iter().collect()
     }
 
     async fn require_user(&self, ctx: &Ctx<Self>) -> CallResult<(), KitError> {

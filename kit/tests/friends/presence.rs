@@ -1,14 +1,20 @@
 //! Who is online: with several devices, and after the crash of a gateway or a worker.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use millet::{
     hooks::{Denial, Turn, TurnHook},
     testing::*,
 };
-use millet_kit::friends::FriendsService;
+use millet_kit::{chat::ChatService, friends::FriendsService};
 
-use super::{befriend, only_friends};
+use super::{befriend, only_friends, social};
 use crate::game::*;
 
 /// The default of `node.client_grace_ms`.
@@ -98,4 +104,45 @@ async fn a_lost_call_of_left_keeps_nobody_online() {
     pass(2 * GRACE).await;
     assert!(online(&cluster).await.is_empty());
     assert_eq!(ada.event("kit.presence").await, json!({ "user": "bob", "is_online": false }));
+}
+
+/// Refuses lookups in the index of online users while it is set.
+#[derive(Clone, Default)]
+struct Outage(Arc<AtomicBool>);
+
+impl TurnHook for Outage {
+    fn before(&self, turn: &Turn) -> Result<(), Denial> {
+        let is_refused = turn.method == "among" && self.0.load(Relaxed);
+        if is_refused { Err(Denial::Overloaded(Duration::from_secs(1))) } else { Ok(()) }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushes_that_cannot_leave_at_once_come_later_and_show_no_outdated_presence() {
+    let outage = Outage::default();
+    let hook = outage.clone();
+    let cluster = start(move |node| social(node).hook(hook.clone())).await;
+    for user in ["bob", "cyd"] {
+        befriend(&cluster, "ada", user).await;
+    }
+    let mut ada = enter(&cluster, "ada").await;
+    pass(Duration::from_secs(1)).await;
+    outage.0.store(true, Relaxed);
+    let (_bob, _cyd) = (enter(&cluster, "bob").await, enter(&cluster, "cyd").await);
+    cluster.get::<ChatService>("bob").say("ada".into(), "hello".into()).await.unwrap();
+    // Cyd's login is overtaken by the end of that session.
+    cluster.node(0).user("cyd").kick("bye").await.unwrap();
+    pass(GRACE / 2).await;
+    outage.0.store(false, Relaxed);
+    pass(2 * GRACE).await;
+    cluster.node(0).user("ada").push_json("marker", "{}").await.unwrap();
+    let mut heard = Vec::new();
+    while !heard.last().is_some_and(|last: &String| last.contains("marker")) {
+        heard.push(format!("{:?}", ada.heard().await));
+    }
+    let count =
+        |words: &[&str]| heard.iter().filter(|one| words.iter().all(|word| one.contains(word))).count();
+    let counts = [["kit.message", "hello"], ["bob", "true"], ["cyd", "false"], ["cyd", "true"]]
+        .map(|words| count(&words));
+    assert_eq!(counts, [1, 1, 1, 0], "{heard:#?}");
 }

@@ -23,6 +23,7 @@ mod readers;
 mod requests;
 mod results;
 mod retries;
+mod rounds;
 mod sends;
 mod stage;
 mod steps;

@@ -86,6 +86,16 @@ impl<G: Grain> Ctx<G> {
         self.any.spawn(Box::pin(async { erased(work.await) }), then, Kind::Work)
     }
 
+    /// Runs `then` as an exclusive turn after this one. In a transaction it runs only if that commits, in the order of
+    /// the commits. It is not stored, so it costs much less than a send, and a crash loses it. A drain waits for it.
+    #[doc(hidden)]
+    pub fn after_commit<F>(&self, then: F)
+    where
+        F: for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + 'static,
+    {
+        self.any.after_commit(Box::new(move |g, ctx| then(downcast(g), Ctx::of(ctx))));
+    }
+
     /// As [`spawn`](Self::spawn), for work that blocks its thread. It cannot be aborted: the end of the
     /// activation waits for it.
     pub fn spawn_blocking<R: Send + 'static>(
@@ -142,6 +152,16 @@ impl AnyCtx {
         });
         ticket.start(registration, work, then, None);
         true
+    }
+
+    fn after_commit(&self, then: Work) {
+        self.note_act();
+        let act = Arc::downgrade(&self.act);
+        let queue = move || _ = act.upgrade().map(|act| act.push_system(System::Continue(then, None)));
+        match self.act.scope() {
+            Some(scope) => scope.on_commit(Box::new(queue)),
+            None => queue(),
+        }
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() -> Box<AnyValue> + Send>, then: Then) -> bool {

@@ -1,5 +1,5 @@
-//! A Bloom filter of a paged table's keys, which knows without a read that a key is new. The table of answers has one
-//! while its grain is busy. Pure: `scanning` reads the stored keys, and the table adds those that it saves meanwhile.
+//! A Bloom filter of a paged table's keys, which knows without a read that a key is new. The table of answers has
+//! one, and so has the kit's index of names. Pure: `scanning` reads the stored keys, and the table adds those that it saves meanwhile.
 //!
 //! A filter can neither grow nor forget. When it is full, a second one is built, and then replaces it.
 
@@ -13,7 +13,10 @@ use millet_core::store::Page;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// A filter is built when it is asked for so often. A few calls that meet by chance are not worth a scan.
+/// A scan of so many rows is taken to cost as much as the read of one key. A filter is built once the reads that it would
+/// have saved have cost as much as its scan.
+pub(crate) const ROWS_PER_READ: usize = 32;
+/// A busy grain gets its filter after so many requests at the latest. A few that meet by chance are not worth a scan.
 const ASKED: usize = 8;
 /// With [`PROBES`], a full filter takes one new key in 400 for a stored one, which costs a read.
 const KEY_BYTES: usize = 2;
@@ -30,7 +33,8 @@ const KEPT_ROWS: usize = 100_000;
 /// The filters of one table.
 #[derive(Default)]
 pub(crate) struct Filters {
-    asked_count: usize,
+    /// The rows whose scan the reads so far have paid for.
+    paid_rows: usize,
     complete: Option<Arc<Mutex<Filter>>>,
     /// Its scan has the only `Weak` of it.
     next: Option<Arc<Mutex<Filter>>>,
@@ -48,10 +52,12 @@ pub(crate) struct Filter {
 }
 
 impl Filters {
-    /// Asks for a filter of `len` rows. Returns a new one, if that is due, for the caller to scan into.
+    /// Asks for a filter of `len` rows. Returns a new one, if that is due, for the caller to scan into. That of an empty
+    /// table needs no scan.
     pub(crate) fn ask(
         &mut self,
         len: usize,
+        is_busy: bool,
         kept_below: impl FnOnce() -> Bytes,
     ) -> Option<Weak<Mutex<Filter>>> {
         let ended = self.next.take_if(|next| Arc::weak_count(next) == 0);
@@ -62,9 +68,13 @@ impl Filters {
         if has_room || self.next.is_some() || len > ROWS {
             return None;
         }
-        self.asked_count = (self.asked_count + 1) % ASKED;
-        (self.asked_count == 0)
-            .then(|| Arc::downgrade(self.next.insert(Arc::new(Filter::new(len, kept_below()).into()))))
+        self.paid_rows += ROWS_PER_READ.max(if is_busy { len.div_ceil(ASKED) } else { 0 });
+        if self.paid_rows < len {
+            return None;
+        }
+        self.paid_rows = 0;
+        let filter = self.next.insert(Arc::new(Filter::new(len, kept_below()).into()));
+        (len > 0).then(|| Arc::downgrade(filter))
     }
 
     /// What the table has under this key, if that is known.
@@ -101,7 +111,13 @@ impl Filter {
     fn new(len: usize, kept_below: Bytes) -> Self {
         let spare_count = len.max(SPARE_KEYS);
         let bits = vec![0; BYTES.min((len + spare_count) * KEY_BYTES)];
-        Self { bits, spare_count, scanned_below: Some(Bytes::new()), kept_below, kept: BTreeMap::new() }
+        Self {
+            bits,
+            spare_count,
+            scanned_below: (len > 0).then(Bytes::new),
+            kept_below,
+            kept: BTreeMap::new(),
+        }
     }
 
     fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
@@ -140,7 +156,25 @@ mod tests {
     }
 
     fn ask(filters: &mut Filters, len: usize) -> Option<Weak<Mutex<Filter>>> {
-        (0..ASKED).find_map(|_| filters.ask(len, || key(10)))
+        (0..ASKED).find_map(|_| filters.ask(len, true, || key(10)))
+    }
+
+    #[test]
+    fn a_scan_is_due_when_reads_have_cost_as_much_and_sooner_for_a_busy_grain() {
+        let asks = |len, is_busy| {
+            let mut filters = Filters::default();
+            (1..1000).find(|_| filters.ask(len, is_busy, || key(10)).is_some())
+        };
+        assert_eq!([asks(32, false), asks(3200, false), asks(3200, true)], [1, 100, ASKED].map(Some));
+    }
+
+    #[test]
+    fn an_empty_table_knows_its_keys_without_a_scan() {
+        let mut filters = Filters::default();
+        assert!(filters.ask(0, false, || key(10)).is_none());
+        filters.put(&key(20), Some(b"new"), true);
+        assert!(filters.ask(1, false, || key(10)).is_none());
+        assert_eq!([20, 21].map(|number| filters.get(&key(number))), [None, Some(None)]);
     }
 
     fn scan(filter: &Weak<Mutex<Filter>>, keys: std::ops::Range<u32>, has_more: bool) {

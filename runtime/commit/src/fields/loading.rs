@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use millet_core::{
     BootTime, BoxFuture, ErrorKind, GrainId,
@@ -62,29 +63,32 @@ pub fn load_tables(owner: Arc<dyn Owner>, fields: Fields<'_>) -> BoxFuture<'_, R
         }
     });
     Box::pin(async move {
-        for mut cursor in cursors {
-            while cursor.has_more {
-                let mut page =
-                    cursor.next(limits::PAGE_ITEMS).await.map_err(|what| match owner.has_ended() {
-                        true => ErrorKind::Fenced,
-                        false => ErrorKind::Unavailable { what },
-                    })?;
-                let mut held = Ok(());
-                fields(&mut |field| {
-                    let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, &cursor.slot))
-                    else {
-                        return;
-                    };
-                    if held.is_ok() {
-                        held = page.drain(..).try_for_each(|(key, json)| table.hold(key, json));
-                    }
-                    table.len = table.held.len();
-                });
-                held.map_err(|why| ErrorKind::ActivateFailed { why })?;
+        // All tables read their next page at once, so small ones share one round of the store.
+        while cursors.iter().any(|cursor| cursor.has_more) {
+            let pages = join_all(cursors.iter_mut().map(|cursor| cursor.next(limits::PAGE_ITEMS))).await;
+            for (page, cursor) in pages.into_iter().zip(&cursors) {
+                let page = page.map_err(|what| match owner.has_ended() {
+                    true => ErrorKind::Fenced,
+                    false => ErrorKind::Unavailable { what },
+                })?;
+                hold(fields, &cursor.slot, page).map_err(|why| ErrorKind::ActivateFailed { why })?;
             }
         }
         Ok(())
     })
+}
+
+/// Gives stored rows to the table in `slot`.
+fn hold(fields: Fields<'_>, slot: &Arc<Slot>, mut rows: Vec<(Bytes, Bytes)>) -> Result<(), String> {
+    let mut held = Ok(());
+    fields(&mut |field| {
+        let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, slot)) else { return };
+        if held.is_ok() {
+            held = rows.drain(..).try_for_each(|(key, json)| table.hold(key, json));
+        }
+        table.len = table.held.len();
+    });
+    held
 }
 
 /// Opens one state even if a shard's floor guards it. For a write that no load precedes. Errors as [`load`].

@@ -38,7 +38,7 @@ mod cache;
 mod departures;
 pub mod drops;
 pub mod field;
-mod filter;
+pub(crate) mod filter;
 pub mod indexed;
 mod key;
 pub mod loading;

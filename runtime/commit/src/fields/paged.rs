@@ -2,6 +2,7 @@
 
 use std::{borrow::Borrow, fmt, ops::RangeBounds, sync::Arc};
 
+use bytes::Bytes;
 use millet_core::{BoxFuture, PlatformError, store::Page};
 
 use crate::fields::{
@@ -9,6 +10,7 @@ use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
     reading::Found,
+    scanning::Scan,
     slots::Slot,
     stored::RowValue,
     whole::Table,
@@ -168,6 +170,13 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         self.touched.rows.remove_unread(encode(key));
     }
 
+    /// For a table of small rows that mostly gets new keys, before each insert. Once that pays, the table keeps a Bloom
+    /// filter of up to 32 MiB, and a new key needs no read. The caller spawns the returned scan.
+    #[doc(hidden)]
+    pub fn filter_keys(&mut self) -> Option<BoxFuture<'static, ()>> {
+        self.touched.rows.ask_for_filter(false, Bytes::new).map(Scan::beside_turns)
+    }
+
     /// Removes all rows, however many. If more than 1,000 were stored, this turn cannot add any.
     pub async fn clear(&mut self) -> Result<(), PlatformError> {
         self.touched.rows.clear_paged().await
@@ -195,9 +204,9 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         Ok(Page { items: items.into_iter().map(|pair| pair.into_typed()).collect(), has_more })
     }
 
-    /// Asks for a filter of its keys, which keeps the rows below `kept_below` whole. The caller spawns the scan.
-    pub(crate) fn ask_for_filter(&mut self, kept_below: &K) -> Option<BoxFuture<'static, ()>> {
-        self.touched.rows.ask_for_filter(|| encode(kept_below))
+    /// Asks for a filter of its keys, which keeps the rows below `kept_below` whole. The caller runs the scan.
+    pub(crate) fn ask_for_filter(&mut self, is_busy: bool, kept_below: &K) -> Option<Scan> {
+        self.touched.rows.ask_for_filter(is_busy, || encode(kept_below))
     }
 
     fn owned(found: Found<'_>) -> (K, V) {

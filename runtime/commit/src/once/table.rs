@@ -11,6 +11,7 @@ use crate::{
     fields::{
         Owner,
         field::{StateOrTable as _, Visitor},
+        filter::ROWS_PER_READ,
         loading,
         slots::Slot,
     },
@@ -45,15 +46,19 @@ impl BorrowedGrain<'_> {
         Ok(self.requests.insert(table))
     }
 
-    /// A grain that runs ahead of its commits must not wait for a read in each turn instead. So its table gets a filter.
-    pub(super) fn filter_if_busy(&mut self, cause: Cause) {
+    /// Gives the table a filter when that pays, so that a new request needs no read.
+    pub(super) async fn filter_requests(&mut self, cause: Cause) -> Result<(), ErrorKind> {
+        let is_ahead = self.active.commits.is_ahead();
         // Every grain is ahead within a batch of messages.
-        if self.active.commits.is_ahead()
-            && (cause != Cause::Message || self.active.resident.settings().is_hot)
-            && let Some(scan) = self.requests.as_mut().and_then(|table| table.ask_for_filter(&FIRST_ANSWER))
-        {
-            self.active.node().spawner.spawn("request-ids", scan);
+        let is_busy = is_ahead && (cause != Cause::Message || self.active.resident.settings().is_hot);
+        let table = self.requests().await?;
+        let Some(scan) = table.ask_for_filter(is_busy, &FIRST_ANSWER) else { return Ok(()) };
+        // This one read replaces those of the request, of its player and of the next round.
+        if table.len() <= ROWS_PER_READ && !is_ahead {
+            return scan.run().await.map_err(|what| ErrorKind::Unavailable { what });
         }
+        self.active.node().spawner.spawn("request-ids", scan.beside_turns());
+        Ok(())
     }
 
     pub(super) fn now_ms(&self) -> u64 {

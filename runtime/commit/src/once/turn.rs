@@ -252,7 +252,7 @@ impl BorrowedGrain<'_> {
     /// Finds the stored answer of a request.
     async fn look_up(&mut self, request: &Request, cause: Cause) -> Result<Option<Outcome>, PlatformError> {
         let (Request { name, key, retry, .. }, now_ms, kept_ms) = (request, self.now_ms(), self.kept_ms());
-        self.filter_if_busy(cause);
+        self.filter_requests(cause).await?;
         let found = self.requests().await?.get(key).await?;
         sabotage!(G11, let found = None);
         let is_own =
