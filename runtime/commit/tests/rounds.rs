@@ -1,7 +1,7 @@
 //! The rounds of the store that a call waits for. Each costs round trips between zones.
 
 use millet::{
-    prelude::*,
+    all::*,
     testing::{Cluster, pass},
 };
 use tokio::time::Instant;
