@@ -17,6 +17,7 @@ use crate::cluster::{Cluster, MEMBERS};
 
 /// Of one block of commands. The longest waits for the job.
 const BLOCK_LIMIT: Duration = Duration::from_secs(1_200);
+const RULE_OFF: &str = "MILLET_RULE_OFF";
 
 /// A shell with `milletctl`, which reaches one cluster.
 pub struct Operator {
@@ -30,12 +31,14 @@ impl Operator {
     pub fn new(cluster: &Cluster, dir: &Path, is_quiet: bool) -> Result<Self> {
         let tools = std::env::current_exe()?.with_file_name("");
         ensure!(tools.join("milletctl").exists(), "milletctl is not built; start the run with `cargo xtask`");
-        let env = vec![
+        let mut env = vec![
             ("PATH", format!("{}:{}", tools.display(), std::env::var("PATH")?)),
             ("MILLET_ADMIN", Vec::from_iter(MEMBERS.map(|i| cluster.node(i).admin())).join(",")),
             ("MILLET_ENDPOINT", cluster.apis.join(",")),
             ("XDG_CONFIG_HOME", dir.display().to_string()),
         ];
+        // Some controls are in `milletctl` itself.
+        env.extend(std::env::var(RULE_OFF).map(|rule| (RULE_OFF, rule)));
         Ok(Self { dir: dir.into(), env, is_quiet })
     }
 
