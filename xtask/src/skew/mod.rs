@@ -1,6 +1,7 @@
 //! `cargo xtask skew`: versions may differ by one. Three nodes of an earlier commit's build are replaced one by one by
 //! this one's, on real processes of the realm and under load, and call each other's grains meanwhile (`realm demo
-//! --upgrade-from`). Then the earlier build is offered the data directories: it must refuse them and change nothing.
+//! --upgrade-from`). Then the earlier build is offered the data directories: it must take them if it knows their
+//! feature level, and otherwise refuse them and change nothing.
 //! Two nodes run redb and one sled, unless `MILLET_NODE_STATE_ENGINE` names one engine for all.
 
 mod retries;
@@ -45,7 +46,7 @@ const EARLIER: [&str; 5] = [
 /// A build that refuses a directory has said so by then.
 const REFUSED: Duration = Duration::from_secs(20);
 
-/// Upgrades, then goes back; true if no call failed, nothing was lost or doubled, and going back was refused.
+/// Upgrades, then goes back; true if no call failed, nothing was lost or doubled, and going back was safe.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let rev = match options {
         [] => PREVIOUS.trim(),
@@ -124,16 +125,21 @@ fn build(tree: &Path, target: &Path, to: &Path) -> Result<()> {
 
 /// Starts the earlier build on each node's data.
 fn go_back(root: &Path, commit: &str, old: &Path, data: &Path) -> Result<String> {
-    let (was, now) = (tree::feature_level(root, Some(commit))?, tree::feature_level(root, None)?);
-    if was >= now {
-        return Ok(format!("both builds know feature level {now}, so that going back is no matter"));
-    }
+    let (was, now) = (tree::known_level(root, commit)?, tree::reached_level(root)?);
     let home = fs::read_dir(data)?.next().context("the demo has kept its folder")??.path();
     for node in 1..=NODES {
         let dir = home.join(format!("n{node}"));
         let before = files(&dir)?;
         ensure!(!before.is_empty(), "{} is empty", dir.display());
-        let said = refusal(old, &dir, &home.join("back.log"))?;
+        let (is_refused, said) = offer(old, &dir, &home.join("back.log"))?;
+        if was >= now {
+            ensure!(
+                !is_refused && said.contains("node started"),
+                "the earlier build has not started:\n{said}"
+            );
+            continue;
+        }
+        ensure!(is_refused, "the earlier build has taken {}:\n{said}", dir.display());
         ensure!(said.contains("upgrade"), "the earlier build does not say what to do:\n{said}");
         let after = files(&dir)?;
         let changed = after.iter().find(|(path, sum)| before.get(*path) != Some(*sum)).map(|(path, _)| path);
@@ -142,20 +148,21 @@ fn go_back(root: &Path, commit: &str, old: &Path, data: &Path) -> Result<String>
             bail!("the earlier build has changed {} before it refused", path.display());
         }
     }
-    Ok(format!("level {was} refuses the data of level {now} and leaves them as they are"))
+    Ok(match was >= now {
+        true => format!("it starts again on the data, which are still at level {now}"),
+        false => format!("level {was} refuses the data of level {now} and leaves them as they are"),
+    })
 }
 
-/// What the earlier build says when it ends by itself.
-fn refusal(old: &Path, dir: &Path, log: &Path) -> Result<String> {
+/// Starts the earlier build. Returns whether it has ended with an error, and what it has said.
+fn offer(old: &Path, dir: &Path, log: &Path) -> Result<(bool, String)> {
     let said = File::create(log)?;
     let any = "127.0.0.1:0";
     let mut node = Command::new(old);
     node.args(["node", "--name", "back", "--peer", any, "--api", any, "--members", any, "--dir"]).arg(dir);
     let ended =
         Process::start(node.stdin(Stdio::null()).stdout(said.try_clone()?).stderr(said))?.wait(REFUSED);
-    let said = fs::read_to_string(log)?;
-    ensure!(ended.is_some_and(|s| !s.success()), "the earlier build has taken {}:\n{said}", dir.display());
-    Ok(said)
+    Ok((ended.is_some_and(|status| !status.success()), fs::read_to_string(log)?))
 }
 
 /// A sum of every file below a folder, but for the lock: that holds who was there last.

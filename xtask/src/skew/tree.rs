@@ -23,13 +23,28 @@ pub fn commit(root: &Path, rev: &str) -> Result<String> {
 /// Where the `meta` group's machine is, and where it was.
 const MACHINE: [&str; 2] = ["raft-meta/store/src/machine", "raft-meta/src/machine"];
 
-/// The highest feature level that a build knows; `None`: this one. Every level has a constant with its number.
-pub fn feature_level(root: &Path, commit: Option<&str>) -> Result<u32> {
-    let mut args = vec!["grep", "--no-color", "-h", "-E", "const [A-Z]+_LEVEL: u32 = [0-9]+;"];
+/// The highest feature level that a commit's build knows. Every level has a constant with its number.
+pub fn known_level(root: &Path, commit: &str) -> Result<u32> {
+    let numbers = constants(root, Some(commit), "[A-Z_]+_LEVEL")?;
+    numbers.iter().filter_map(|number| number.parse().ok()).max().context("raft-meta has no feature level")
+}
+
+/// The feature level that a cluster of this build reaches by itself. It may know higher ones.
+pub fn reached_level(root: &Path) -> Result<u32> {
+    let name = constants(root, None, "FEATURE_LEVEL")?.concat();
+    constants(root, None, &name)?.concat().parse().with_context(|| format!("{name} is no number"))
+}
+
+/// The source text of the values of the constants whose names fit a pattern, at a commit or in the working tree.
+fn constants(root: &Path, commit: Option<&str>, names: &str) -> Result<Vec<String>> {
+    let pattern = format!("const {names}: u32 = ");
+    let mut args = vec!["grep", "--no-color", "-h", "-E", &pattern];
     args.extend(commit);
     let found = git(root, &[&args[..], &["--"], &MACHINE].concat())?;
-    let number = |line: &str| line.rsplit_once("= ")?.1.trim_end_matches(';').parse().ok();
-    found.lines().filter_map(number).max().context("no feature level is to be found in raft-meta")
+    Ok(found
+        .lines()
+        .filter_map(|line| Some(line.rsplit_once("= ")?.1.trim_end_matches(';').into()))
+        .collect())
 }
 
 /// Unpacks a folder as it was at a revision.
