@@ -32,8 +32,9 @@ pub const ACTS: [Act; 14] = [
     ("disk", false, lost_disk),
     ("backups", false, backups::scheduled),
     ("move", false, backups::moved),
-    ("build-check", false, build_check),
     ("archive", false, archive::cluster_is_gone),
+    // The last one, because it leaves values that the cluster has refused.
+    ("build-check", false, build_check),
 ];
 
 fn seen(report: &Report) -> String {
