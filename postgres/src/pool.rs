@@ -86,7 +86,7 @@ impl Pool {
         let stamp = self.facts.stamp.as_str();
         let all = [&[&stamp as &dyn Argument], arguments].concat();
         let answer = async { self.send(self.take().await?, sql, &all).await };
-        self.counted(answer.await)
+        self.counted(answer.await.map(|(rows, _)| rows))
     }
 
     /// Calls a procedure that takes the connection's id, and records the mark that it returns if it writes.
@@ -95,9 +95,11 @@ impl Pool {
             let checkout = self.take().await?;
             let (stamp, id) = (self.facts.stamp.as_str(), checkout.connection.id);
             let all = [&[&stamp as &dyn Argument, &id], arguments].concat();
-            let rows = self.send(checkout, sql, &all).await;
-            let row =
-                only(rows.inspect_err(|failure| self.health.lock().note_failed_write(failure, self.now()))?)?;
+            let sent = self.send(checkout, sql, &all).await;
+            // The connection stays out until its mark is noted. If its next write came first, this one would prove a loss.
+            let (rows, _checkout) =
+                sent.inspect_err(|failure| self.health.lock().note_failed_write(failure, self.now()))?;
+            let row = only(rows)?;
             let marked: Option<i64> = column(&row, "marked")?;
             if marked.is_some() {
                 self.health.lock().note_write();
@@ -116,34 +118,35 @@ impl Pool {
         self.counted(answer.await)
     }
 
-    /// Runs a statement. If the connection is read-only or leads to another server, closes it and all idle ones (P7).
+    /// Runs a statement, and gives the connection back with its rows. If that is read-only or leads to another server,
+    /// closes it and all idle ones (P7).
     async fn send(
         &self,
         mut checkout: Checkout,
         sql: &str,
         arguments: &[&dyn Argument],
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<(Vec<Row>, Checkout), Failure> {
         let answer = checkout.connection.query(sql, arguments).await;
         let (host, mut health) = (&self.endpoint.host, self.health.lock());
-        let error = match &answer {
-            Ok(_) => {
+        let (error, failure) = match answer {
+            Ok(rows) => {
                 health.note_good_connection(false);
-                return answer;
+                return Ok((rows, checkout));
             }
-            Err(failure) if failure.is_read_only() => Error::Replica(host.to_string()),
+            Err(failure) if failure.is_read_only() => (Error::Replica(host.to_string()), failure),
             Err(failure) if failure.verdict() == Verdict::Outdated => {
                 health.stale_stamp_count += 1;
-                Error::Down(format!("{host} leads to another server than before"))
+                (Error::Down(format!("{host} leads to another server than before")), failure)
             }
             Err(failure) => {
                 health.note_refusal(failure.clone().into(), self.now());
-                return answer;
+                return Err(failure);
             }
         };
         health.note_bad_connection(error);
         drop(health);
         drop((Object::take(checkout.connection), self.connections.retain(|_, _| false)));
-        answer
+        Err(failure)
     }
 
     async fn take(&self) -> Result<Checkout, Failure> {
