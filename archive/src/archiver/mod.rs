@@ -4,7 +4,8 @@
 //! - `tail` also tells every member how far the archive is, so that each keeps the rest, and any of them can be lost.
 //! - `bases` takes a base when none leads to the newest piece, or when the last is old. It then removes what has expired.
 //!
-//! The log is followed before a base begins, so every base has its pieces. Everything that fails is tried again.
+//! The log is followed before a base begins, and is stored up to the base's time before the base is named. So every base
+//! has its pieces. Everything that fails is tried again.
 
 mod bases;
 mod figures;
@@ -16,7 +17,7 @@ use std::{sync::Arc, time::Duration};
 use futures::{future::LocalBoxFuture, stream::LocalBoxStream};
 use millet_proto::wire::{BackupPiece, LogPiece, LogPosition, ReadLogRequest};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tonic::{Code, Status};
 
 pub use self::figures::Figures;
@@ -80,6 +81,8 @@ struct Run<'a> {
     stored: Mutex<Option<LogPosition>>,
     /// Notified when the first piece after a start or a gap is stored.
     has_begun: Notify,
+    /// The time of a base that waits for the log. It is cleared when the stored pieces reach that time.
+    awaited_ms: watch::Sender<Option<u64>>,
 }
 
 impl Archiver<'_> {
@@ -100,7 +103,8 @@ impl Archiver<'_> {
             (self.say)(&format!("archiving the cluster {} into {folder}", piece.cluster));
             self.figures.begin_cluster();
             let (bucket, stored, has_begun) = (self.bucket.within(&folder), Mutex::default(), Notify::new());
-            let run = Run { archiver: self, cluster: piece.cluster, bucket, stored, has_begun };
+            let awaited_ms = watch::Sender::new(None);
+            let run = Run { archiver: self, cluster: piece.cluster, bucket, stored, has_begun, awaited_ms };
             tokio::select! {
                 () = run.follow_log() => {}
                 () = run.hold_log() => {}

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, future::join_all, stream::FuturesUnordered};
 use millet_proto::wire::{LogPiece, LogPosition, ReadLogRequest};
 use prost::Message as _;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{PERIOD, Run, reason};
 use crate::{
@@ -20,6 +20,8 @@ const IDLE_PERIOD: Duration = Duration::from_secs(10);
 const HEDGE_AFTER: Duration = Duration::from_millis(1500);
 /// How long members that do not answer are waited for, when all others lack the next entries.
 const GAP_PATIENCE: Duration = Duration::from_secs(30);
+/// How long a base waits for the log. Its member's clock may be far ahead of the others.
+const LOG_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Why no member has given a piece.
 struct NoPiece {
@@ -72,9 +74,11 @@ impl Run<'_> {
             (until_ms, cut_since) = (until_ms.max(piece.until_ms), None);
             piece.until_ms = until_ms;
             let (has_more, is_idle) = (piece.has_more, piece.state.is_empty() && !piece.has_more);
-            if !is_idle || last_stored.is_none_or(|stored| stored.elapsed() >= IDLE_PERIOD) {
+            let is_awaited = self.awaited_ms.borrow().is_some_and(|at_ms| at_ms <= until_ms);
+            if !is_idle || is_awaited || last_stored.is_none_or(|stored| stored.elapsed() >= IDLE_PERIOD) {
                 self.stored.lock().get_or_insert(piece.after.unwrap_or_default());
                 self.store(piece).await;
+                self.awaited_ms.send_if_modified(|at_ms| at_ms.take_if(|at_ms| *at_ms <= until_ms).is_some());
                 if last_stored.replace(asked).is_none() {
                     self.has_begun.notify_one();
                 }
@@ -84,6 +88,13 @@ impl Run<'_> {
                 sleep_until(asked + PERIOD).await;
             }
         }
+    }
+
+    /// Waits until the stored pieces reach the time of a base. That time is only an upper bound, so a base that is ahead of
+    /// the log would stand for a moment that it lacks entries of, and would show a gap before it.
+    pub(super) async fn wait_for_log(&self, at_ms: u64) {
+        self.awaited_ms.send_replace(Some(at_ms));
+        drop(timeout(LOG_PATIENCE, self.awaited_ms.subscribe().wait_for(Option::is_none)).await);
     }
 
     /// Tells each member for ever where the archive ends, also while the storage is away.
@@ -125,7 +136,7 @@ impl Run<'_> {
             (FuturesUnordered::new(), NoPiece { reasons: Vec::new(), cut_count: 0 });
         loop {
             asked.extend(unasked.next().map(ask));
-            let (at, why) = match tokio::time::timeout(HEDGE_AFTER, asked.next()).await {
+            let (at, why) = match timeout(HEDGE_AFTER, asked.next()).await {
                 Err(_) => continue,
                 Ok(None) => return Err(failed),
                 Ok(Some((at, Ok(piece)))) if piece.is_cut => {

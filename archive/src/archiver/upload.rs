@@ -78,6 +78,7 @@ impl Run<'_> {
         let ((), (list, bytes)) = futures::future::try_join(receive, store).await?;
         let last = checked.await.map_err(io::Error::other)??;
         let base = Base { at_ms, id, last, bytes, checksum: names::checksum(&list) };
+        self.wait_for_log(at_ms).await;
         self.put_soon(&base.name(), &list).await.map(|()| base)
     }
 

@@ -1,6 +1,6 @@
 //! The archiver without its storage, beside another one, and over time. Encrypted backups.
 
-use std::fs;
+use std::{fs, path::PathBuf};
 
 use millet_testkit::until_async;
 
@@ -41,6 +41,20 @@ async fn a1_members_hold_the_log_while_the_storage_is_away_and_what_is_lost_show
     game.run(&format!("archive check archive --identity key --at {lost_ms}"), 1, "The last good moment is")
         .await;
     assert!(game.values("").await > game.values(&format!("--at {last_good_ms}")).await);
+    game.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a3_a_base_is_never_ahead_of_the_stored_log() {
+    let mut game = Game::new().await;
+    let _archiver = game.archiver("");
+    until_async("there is a base", async || !game.spans().await.is_empty(), LIMIT).await;
+    let time_in = |object: &PathBuf, field: usize| {
+        object.file_name()?.to_str()?.split('-').nth(field)?.parse::<u64>().ok()
+    };
+    let base_ms = time_in(&game.objects("bases")[0], 0).unwrap();
+    let log_ms = game.objects("log").iter().filter_map(|piece| time_in(piece, 4)).max().unwrap();
+    assert!(log_ms >= base_ms, "the log ends {} ms before the base", base_ms - log_ms);
     game.stop().await;
 }
 
