@@ -1,4 +1,4 @@
-//! One test, in a process of its own: it goes by the process's resident bytes.
+//! The test of a burst goes by the process's resident bytes, so the others must allocate little.
 
 #![cfg(target_os = "linux")]
 
@@ -25,6 +25,26 @@ fn a_burst_goes_back_to_the_system_while_its_thread_is_idle() {
     assert!(resident_bytes() > bound);
     drop(half);
     millet_testkit::until("the memory is returned", || resident_bytes() < bound, Duration::from_secs(60));
+}
+
+#[derive(Clone, Copy)]
+#[repr(align(64))]
+struct Line(#[expect(dead_code, reason = "it gives the type a size")] u8);
+
+/// Keeps all blocks, so that they lie at many places of their pages.
+fn is_aligned<T: Copy>(item: T) -> bool {
+    let mut blocks = Vec::from_iter((1..100).cycle().take(400).map(Vec::<T>::with_capacity));
+    let are_aligned = |blocks: &[Vec<T>]| {
+        blocks.iter().all(|block| black_box(block.as_ptr().addr()).is_multiple_of(align_of::<T>()))
+    };
+    let were_aligned = are_aligned(&blocks);
+    blocks.iter_mut().for_each(|block| block.resize(block.capacity() + 1, item));
+    were_aligned && are_aligned(&blocks)
+}
+
+#[test]
+fn new_and_grown_blocks_are_aligned() {
+    assert_eq!([is_aligned(0_u16), is_aligned(0_u64), is_aligned(0_u128), is_aligned(Line(0))], [true; 4]);
 }
 
 /// With what is swapped out.
