@@ -41,7 +41,8 @@ pub struct Friends {
     /// Set by the first login, so that clients store nothing under invented ids.
     #[state("is_enrolled")]
     is_enrolled: Persistent<bool>,
-    #[state("requests")]
+    /// It changes only together with `contacts`, so a transaction need not check it.
+    #[state("requests", unchecked)]
     requests: Persistent<Quota>,
 }
 

@@ -90,7 +90,8 @@ pub(super) async fn append(
         let removed = ledger.remove(&head.removed_id).await?.and_then(LedgerRow::into_entry);
         head.removed_until_ms = head.removed_until_ms.max(removed.map(|entry| entry.at_ms));
     }
-    store(ledger, entries).await?;
+    // No row has these ids, so none is read.
+    entries.into_iter().for_each(|entry| ledger.insert_unread(entry.id, LedgerRow::Entry(entry)));
     ledger.insert(HEAD, LedgerRow::Head(head)).await?;
     Ok(entry)
 }
@@ -104,7 +105,9 @@ pub(super) async fn set_reversed_by(
     let removed_id = head(ledger).await?.removed_id;
     entries.retain(|entry| entry.id > removed_id);
     entries.iter_mut().for_each(|entry| entry.reversed_by = by);
-    store(ledger, entries).await
+    ledger
+        .insert_all(Vec::from_iter(entries.into_iter().map(|entry| (entry.id, LedgerRow::Entry(entry)))))
+        .await
 }
 
 /// The entries that this one has reversed, as far as they are kept.
@@ -160,11 +163,6 @@ async fn head(ledger: &Ledger) -> Result<LedgerHead, PlatformError> {
         Some(LedgerRow::Head(head)) => head,
         Some(LedgerRow::Entry(_)) | None => LedgerHead::default(),
     })
-}
-
-async fn store(ledger: &mut Ledger, entries: Vec<LedgerEntry>) -> Result<(), PlatformError> {
-    let rows = Vec::from_iter(entries.into_iter().map(|entry| (entry.id, LedgerRow::Entry(entry))));
-    ledger.insert_all(rows).await
 }
 
 impl LedgerHead {

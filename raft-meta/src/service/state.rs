@@ -1,11 +1,14 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
-//! read the applied state. Rows at a version that their owner names need only a recent read index.
+//! read the applied state. Rows at a version that their owner names need only a recent read index or proposal.
 
 mod index;
 
 use std::{io, sync::Arc, time::Duration};
 
-use millet_core::store::{StoreError, Version};
+use millet_core::{
+    BootTime,
+    store::{StoreError, Version},
+};
 use millet_proto::{
     state::{Found, Op, Query, result_to_wire},
     wire::{self, state_client::StateClient, state_op::Kind, state_server::State},
@@ -28,7 +31,7 @@ use crate::{
 
 /// An entry that is not committed after this is answered as unknown: the client asks elsewhere.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a read index serves rows at a known version. A table's versions begin again once it is emptied, its owner's
+/// How long a read index or a proposal serves rows at a known version. A table's versions begin again once it is emptied, its owner's
 /// session has ended, and its head is swept. All that and a change of leader must take longer than this.
 const RECENT: Duration = Duration::from_millis(100);
 /// Bytes of one log entry. It travels whole between members, whose messages are twice as long.
@@ -60,8 +63,10 @@ async fn propose(running: &Running, command: StateCommand) -> Result<Vec<StateRe
     let Ok(_permit) = running.state_in_flight.acquire_many(u32::try_from(permits).unwrap_or(1)).await else {
         return Err(not_done("this member is stopping", None));
     };
+    let began = running.clock.boottime();
     let proposal = tokio::time::timeout(COMMIT_TIMEOUT, running.state.propose(command)).await;
     let (_, reply) = proposal.map_err(|_| late())?.map_err(refused)?;
+    note_confirmed(running, began);
     StateReply::decode(&reply).map(|r| r.0).map_err(|e| Status::internal(e.to_string()))
 }
 
@@ -70,10 +75,17 @@ async fn read<T: Send + 'static>(
     running: &Running,
     work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
-    let until = running.clock.boottime().after(RECENT);
+    let began = running.clock.boottime();
     confirm_read(&running.state, COMMIT_TIMEOUT).await?;
-    *running.state_recent_until.lock() = until;
+    note_confirmed(running, began);
     read_applied(running, work).await
+}
+
+/// This member has applied all that was committed at `began`. An applied proposal proves that as a read index does, so
+/// the rows of a leased grain need no quorum just after its states were opened.
+fn note_confirmed(running: &Running, began: BootTime) {
+    let mut until = running.state_recent_until.lock();
+    *until = began.after(RECENT).max(*until);
 }
 
 /// Reads what this member has applied, which may be outdated.
@@ -94,7 +106,7 @@ async fn with_patches(running: &Running, ops: Vec<Op>) -> Result<Vec<PackedOp>, 
     Ok(patches.into_iter().zip(ops).map(|(patches, op)| patches.pack(op)).collect())
 }
 
-/// Answers the first queries. Rows at a known version need no quorum within [`RECENT`] of a read index.
+/// Answers the first queries. Rows at a known version need no quorum within [`RECENT`] of the last one.
 async fn query(running: &Running, queries: Arc<[Query]>) -> Result<Vec<Found>, Status> {
     let known = |query: &Query| if let Query::Rows(range) = query { range.known } else { None };
     let is_recent = running.clock.boottime() < *running.state_recent_until.lock();
