@@ -47,29 +47,49 @@ create or replace function @.is_reserved(_row_key bytea) returns boolean languag
     select substr(_row_key, 1, 3) = '\xfffe69'::bytea
 $$;
 
--- Replaces an owner's entries. With `id + 0`, no plan reads the whole index to find them.
+-- Replaces the entries of owners. With `id + 0`, no plan reads the whole index to find them. `_at_once` needs two statements
+-- for all of them. It is for distinct owners, and not for a spread schema, as `saves.sql` explains.
 --
 -- A mark leaves the old entries. A query reads marks and entries at two instants, and must find one of them.
-create or replace function @.put_listing(_hash bigint, _id bigint, _owner bytea, _listing bytea) returns void language plpgsql as $$
-declare _places bytea[] := '{}'; _values bytea[] := '{}'; _place bytea; _value bytea; next int := 0; size int;
+create or replace function @.put_listings(_hashes bigint[], _ids bigint[], _owners bytea[], _listings bytea[], _at_once boolean)
+returns void language plpgsql as $$
+declare
+    marked constant bytea := '\x0001010000';
+    -- For each entry.
+    sources int[] := '{}'; places bytea[] := '{}'; vals bytea[] := '{}';
+    _hash bigint; _id bigint; _owner bytea; _place bytea; _value bytea; listing bytea; next int; size int; e int := 0;
 begin
-    while next < length(_listing) loop
-        size := get_byte(_listing, next) * 256 + get_byte(_listing, next + 1);
-        _place := substr(_listing, next + 3, size) || _owner;
-        next := next + 2 + size;
-        size := get_byte(_listing, next) * 256 + get_byte(_listing, next + 1);
-        _places := array_append(_places, _place);
-        _values := array_append(_values, substr(_listing, next + 3, size));
-        next := next + 2 + size;
+    for n in 1 .. cardinality(_listings) loop
+        listing := _listings[n]; next := 0;
+        while next < length(listing) loop
+            e := e + 1;
+            sources[e] := n;
+            size := get_byte(listing, next) * 256 + get_byte(listing, next + 1);
+            places[e] := substr(listing, next + 3, size) || _owners[n];
+            next := next + 2 + size;
+            size := get_byte(listing, next) * 256 + get_byte(listing, next + 1);
+            vals[e] := substr(listing, next + 3, size);
+            next := next + 2 + size;
+        end loop;
+        continue when _at_once;
+        _hash := _hashes[n]; _id := _ids[n]; _owner := _owners[n];
+        if listing <> marked then
+            delete from @.index_entries where hash = _hash and owner = _owner and id + 0 = _id and place <> all (places);
+        end if;
+        for i in 1 .. e loop
+            _place := places[i]; _value := vals[i];
+            insert into @.index_entries as x values (_hash, _id, _owner, _place, _value)
+                on conflict (id, place, hash) do update set value = excluded.value where x.value <> excluded.value;
+        end loop;
+        places := '{}'; e := 0;
     end loop;
-    if _listing <> '\x0001010000' then
-        delete from @.index_entries where hash = _hash and owner = _owner and id + 0 = _id and place <> all (_places);
-    end if;
-    for n in 1 .. cardinality(_places) loop
-        _place := _places[n]; _value := _values[n];
-        insert into @.index_entries as e values (_hash, _id, _owner, _place, _value)
-            on conflict (id, place, hash) do update set value = excluded.value where e.value <> excluded.value;
-    end loop;
+    if not _at_once then return; end if;
+    delete from @.index_entries using generate_subscripts(_owners, 1) n
+        where _listings[n] <> marked and hash = any (array[_hashes[n]]) and owner = _owners[n] and id + 0 = _ids[n]
+            and (id, place) not in (select _ids[sources[i]], places[i] from generate_series(1, e) i);
+    insert into @.index_entries as x select _hashes[n], _ids[n], _owners[n], places[i], vals[i]
+        from unnest(sources) with ordinality s (n, i)
+        on conflict (id, place, hash) do update set value = excluded.value where x.value <> excluded.value;
 end $$;
 
 -- The listing that a record has for an index, or null.
@@ -87,12 +107,14 @@ end $$;
 -- Changes the entries of the parts that `_is_stored`. Their heads are locked. A part's rows are in the order of their keys.
 create or replace function @.follow_indexes(
     _types text[], _slots text[], _keys bytea[], _hashes bigint[], _is_stored boolean[], _values bytea[],
-    _row_parts int[], _row_keys bytea[], _row_values bytea[]
+    _row_parts int[], _row_keys bytea[], _row_values bytea[], _at_once boolean
 ) returns void language plpgsql as $$
 declare
     marked constant bytea := '\x0001010000'; voided constant bytea := '\x0001020000';
     same_key constant bytea := '\xfffe6900'; record_key constant bytea := '\xfffe6901';
     ids bigint[]; types text[]; slots text[]; first_row int; last_row int := 0; r int; listing bytea; unused text;
+    -- For each source whose entries are replaced.
+    hashes bigint[] := '{}'; of_ids bigint[] := '{}'; owners bytea[] := '{}'; listings bytea[] := '{}'; s int := 0;
 begin
     select array_agg(id), array_agg(type), array_agg(slot) into ids, types, slots from @.indexes
         where type = any (_types) and phase < 2;
@@ -119,7 +141,9 @@ begin
                     end if;
                 end loop;
             end if;
-            if listing is not null then unused := @.put_listing(_hashes[p], ids[i], _keys[p], listing); end if;
+            if listing is not null then
+                s := s + 1; hashes[s] := _hashes[p]; of_ids[s] := ids[i]; owners[s] := _keys[p]; listings[s] := listing;
+            end if;
 
             -- The records follow in the order of their rows.
             r := first_row;
@@ -128,10 +152,12 @@ begin
                 while r < last_row and _row_keys[r] < record_key || _row_keys[n] loop r := r + 1; end loop;
                 listing := case when _row_values[n] is null then ''
                     when _row_keys[r] = record_key || _row_keys[n] then @.listing_in(_row_values[r], ids[i]) end;
-                unused := @.put_listing(_hashes[p], ids[i], _keys[p] || _row_keys[n], coalesce(listing, marked));
+                s := s + 1; hashes[s] := _hashes[p]; of_ids[s] := ids[i];
+                owners[s] := _keys[p] || _row_keys[n]; listings[s] := coalesce(listing, marked);
             end loop;
         end loop;
     end loop;
+    if s > 0 then unused := @.put_listings(hashes, of_ids, owners, listings, _at_once); end if;
 end $$;
 
 create or replace function @.read_indexes(_stamp text, _type text) returns setof @.indexes language plpgsql as $$ begin
@@ -210,8 +236,8 @@ begin
             select value into _value from @.entries
                 where hash = _hash and type = _type and slot = _slot and key = _key and row_key = _row;
         end if;
-        unused := @.put_listing(_hash, _id, _key || _row, case
-            when _value is not distinct from _values[n] then _listings[n] when _value is null then '' else '\x0001010000' end);
+        unused := @.put_listings(array[_hash], array[_id], array[_key || _row], array[case
+            when _value is not distinct from _values[n] then _listings[n] when _value is null then '' else '\x0001010000' end], false);
     end loop;
     outcome := 1;
     marked := @.mark(_mark);

@@ -47,7 +47,7 @@ create or replace procedure @.save_all(
     unfit := @.save_heads(
         _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
     if unfit <> '{}' then rollback; return; end if;
-    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, '{}', '{}', '{}');
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, '{}', '{}', '{}', true);
     marked := @.mark(_mark);
     commit;
 end $$;
@@ -80,7 +80,7 @@ begin
     end if;
     if unfit <> '{}' then rollback; return; end if;
 
-    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values);
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values, true);
     if _row_parts <> '{}' then
         insert into @.entries select _hashes[p], _types[p], _slots[p], _keys[p], _row_keys[n], _row_values[n]
             from unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is not null and not @.is_reserved(_row_keys[n])

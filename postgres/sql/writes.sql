@@ -258,7 +258,7 @@ begin
     end loop;
     perform @.follow_indexes(_types, _slots, _keys, _hashes, is_stored, _values,
         array(select n from generate_subscripts(_row_ends, 1) n, generate_series(coalesce(_row_ends[n - 1], 0) + 1, _row_ends[n])),
-        _row_keys, _row_values);
+        _row_keys, _row_values, false);
     marked := @.mark(_mark);
     commit;
 end $$;
