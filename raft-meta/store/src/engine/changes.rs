@@ -19,6 +19,8 @@ const STEP_BYTES: usize = 256 << 10;
 const ROW_BYTES: usize = 256;
 /// A scan that passes this many removed keys clears them away. A queue leaves such keys before its first row.
 pub(super) const PASSED_ROWS: usize = 32;
+/// The most keys that wait for their order. Ordering them takes about a millisecond, in which nobody can read.
+const UNORDERED_KEYS: usize = 4096;
 
 /// Most keys lie within the map and the set, so that comparing them misses no cache.
 type Key = SmallVec<[u8; 64]>;
@@ -29,6 +31,8 @@ pub(super) struct Changes {
     changed: HashMap<Key, Option<Vec<u8>>>,
     /// The keys of `changed`. Reading or overwriting a row does not pay for their order.
     keys: BTreeSet<Key>,
+    /// The keys that are not in `keys` yet.
+    unordered: HashMap<Key, ()>,
     pub(super) bytes: usize,
     pub(super) mark: Option<Bytes>,
     /// The last key that was written out; the next ones follow it.
@@ -72,14 +76,38 @@ pub(super) fn size(key: &[u8], value: Option<&[u8]>) -> usize {
 }
 
 impl Changes {
-    /// Copies the value. It may be a part of a log entry, all of which would stay in memory with it.
-    pub(super) fn put(&mut self, (key, value): &Put) {
+    pub(super) fn put(&mut self, put: &Put) {
+        if self.set(put) {
+            self.keys.insert(Key::from_slice(&put.0));
+        }
+    }
+
+    /// As [`put`](Self::put), but [`order`](Self::order) must come before the rows are read in order. A row that is
+    /// forgotten before that, as most index entries of busy grains are, never enters the tree.
+    pub(super) fn put_unordered(&mut self, put: &Put) {
+        if self.set(put) {
+            self.unordered.insert(Key::from_slice(&put.0), ());
+        }
+        if self.unordered.len() >= UNORDERED_KEYS {
+            self.order();
+        }
+    }
+
+    pub(super) fn is_ordered(&self) -> bool {
+        self.unordered.is_empty()
+    }
+
+    pub(super) fn order(&mut self) {
+        self.keys.extend(self.unordered.drain().map(|(key, ())| key));
+    }
+
+    /// Copies the value, which may be a part of a log entry that would stay in memory with it. True if the key is new.
+    fn set(&mut self, (key, value): &Put) -> bool {
         let value = value.as_deref();
         self.bytes += size(key, value);
         let Some(held) = self.changed.get_mut(&key[..]) else {
             self.changed.insert(Key::from_slice(key), value.map(Vec::from));
-            self.keys.insert(Key::from_slice(key));
-            return;
+            return true;
         };
         self.bytes -= size(key, held.as_deref());
         match (held, value) {
@@ -88,6 +116,7 @@ impl Changes {
             }
             (held, _) => *held = value.map(Vec::from),
         }
+        false
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
@@ -99,15 +128,20 @@ impl Changes {
         self.changed.get(key).is_some_and(Option::is_some)
     }
 
+    fn keys(&self) -> &BTreeSet<Key> {
+        assert!(self.is_ordered(), "a read in order would miss rows");
+        &self.keys
+    }
+
     fn row(&self, key: &[u8]) -> Put {
         (Bytes::copy_from_slice(key), self.get(key).expect("every key has a change"))
     }
 
     /// The next rows to write out, in key order, wrapping around at the end.
     pub(super) fn next(&self) -> Vec<Put> {
-        let behind = self.keys.range::<[u8], _>((Excluded(&*self.written), Unbounded));
+        let behind = self.keys().range::<[u8], _>((Excluded(&*self.written), Unbounded));
         let (mut next, mut bytes) = (Vec::with_capacity(STEP_ROWS), 0);
-        for key in behind.chain(&self.keys) {
+        for key in behind.chain(self.keys()) {
             if next.len() >= STEP_ROWS.min(self.changed.len()) || bytes >= STEP_BYTES {
                 break;
             }
@@ -121,7 +155,9 @@ impl Changes {
     pub(super) fn forget(&mut self, written: &[Put]) {
         for (key, _) in written {
             if let Some(value) = self.changed.remove(&key[..]) {
-                self.keys.remove(&key[..]);
+                if self.unordered.remove(&key[..]).is_none() {
+                    self.keys.remove(&key[..]);
+                }
                 self.bytes -= size(key, value.as_deref());
             }
         }
@@ -129,7 +165,7 @@ impl Changes {
 
     /// All rows, in key order.
     pub(super) fn all(&self) -> Vec<Put> {
-        self.keys.iter().map(|key| self.row(key)).collect()
+        self.keys().iter().map(|key| self.row(key)).collect()
     }
 
     /// Scans these changes on top of the rows that `below` finds.
@@ -147,8 +183,8 @@ impl Changes {
             let last = below.last().map(|(key, _)| key.clone());
             let end = last.as_deref().map_or(Unbounded, Included);
             let keys: &mut dyn Iterator<Item = _> = match direction {
-                Direction::Up => &mut self.keys.range::<[u8], _>((Included(&*start), end)),
-                Direction::Down => &mut self.keys.range::<[u8], _>((end, Excluded(&*start))).rev(),
+                Direction::Up => &mut self.keys().range::<[u8], _>((Included(&*start), end)),
+                Direction::Down => &mut self.keys().range::<[u8], _>((end, Excluded(&*start))).rev(),
             };
             for ((key, value), hides_a_row) in merged(direction, below, (self, keys)) {
                 let Some(value) = value else {

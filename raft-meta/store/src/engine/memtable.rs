@@ -7,7 +7,7 @@
 use std::{io, slice, sync::Arc};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use super::{
     Engine, Put,
@@ -33,10 +33,18 @@ impl Memtable {
         Self { below, limit, rows: RwLock::default(), order: Mutex::default() }
     }
 
+    /// The rows, for reading them in order. The caller holds `order`, so none is added meanwhile.
+    fn ordered(&self) -> RwLockReadGuard<'_, Changes> {
+        if !self.rows.read().is_ordered() {
+            self.rows.write().order();
+        }
+        self.rows.read()
+    }
+
     /// Writes rows out until no more than `left` bytes are here.
     fn write_out(&self, left: usize) -> io::Result<()> {
         while self.rows.read().bytes > left {
-            let next = self.rows.read().next();
+            let next = self.ordered().next();
             self.below.apply(&next, None)?;
             // Only after the write: a reader that misses a row here looks in the engine below.
             let mut rows = self.rows.write();
@@ -62,7 +70,7 @@ impl Memtable {
     /// Scans both layers. Many removed keys on the way are written out, so that the next scan need not pass them.
     fn scan_layers(&self, scan: Scan<'_>) -> io::Result<Vec<(Bytes, Bytes)>> {
         let _order = self.order.lock();
-        let (found, removed) = self.rows.read().scan(scan, |scan| scan.of(&*self.below))?;
+        let (found, removed) = self.ordered().scan(scan, |scan| scan.of(&*self.below))?;
         if removed.len() >= PASSED_ROWS {
             let removed = Vec::from_iter(removed.into_iter().map(|removed| (removed.key, None)));
             self.below.apply(&removed, None)?;
@@ -108,7 +116,7 @@ impl Engine for Memtable {
         for (at, put) in puts.iter().enumerate() {
             match unwritten.next_if_eq(&at) {
                 Some(_) => rows.forget(slice::from_ref(put)),
-                None => rows.put(put),
+                None => rows.put_unordered(put),
             }
         }
         if let Some(mark) = mark {

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap, io, rc::Rc, slice};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use millet_core::{
     GrainId, limits,
     store::{
@@ -50,6 +50,8 @@ pub(super) struct Draft<'a> {
     changes: Vec<Put>,
     /// Of messages and their counts, which can change several times.
     inboxes: BTreeMap<Bytes, Option<Bytes>>,
+    /// The keys and values of index entries are cut from this, so that they share allocations.
+    buffer: BytesMut,
     are_compressed: slice::Iter<'a, bool>,
     quota_bytes: u64,
     timed_limit: Option<u64>,
@@ -91,6 +93,7 @@ impl<'a> Draft<'a> {
             rows,
             changes: Vec::with_capacity(8),
             inboxes,
+            buffer: BytesMut::new(),
             are_compressed,
             quota_bytes,
             timed_limit: terms.timed_limit,
@@ -158,10 +161,15 @@ impl<'a> Draft<'a> {
 
     /// Replaces an owner's entries in an index.
     pub fn list(&mut self, id: IndexId, owner: &[u8], new: &[u8]) -> io::Result<()> {
-        let old =
-            self.row(&keys::position_key(id, [&[OWNED], owner]))?.map(|row| row.bytes).unwrap_or_default();
-        listing::replace(owner, &old, new, |position, old, new| {
-            self.put_position(keys::position_key(id, position), old, new);
+        let key = keys::position_key_in(&mut self.buffer, id, [&[OWNED], owner]);
+        let row = self.rows.row(&key)?;
+        let old = row
+            .as_deref()
+            .map_or(Some(&[][..]), |row| row.strip_prefix(&[0]))
+            .ok_or_else(rows::unreadable)?;
+        listing::replace(owner, old, new, |position, old, new| {
+            let key = keys::position_key_in(&mut self.buffer, id, position);
+            self.put_position(key, old, new);
         });
         Ok(())
     }
@@ -173,7 +181,7 @@ impl<'a> Draft<'a> {
                 size.add_row(&key, Extent { plain_bytes: bytes, stored_bytes: bytes, row_count: 0 });
             }
         }
-        self.changes.push((key, new.map(|value| keys::joined(&[0], value))));
+        self.changes.push((key, new.map(|value| keys::joined_in(&mut self.buffer, &[&[0], value]))));
     }
 
     /// The changes and the new ledger, unless they grow the store beyond its quota.

@@ -28,6 +28,16 @@ pub(super) fn joined(prefix: &[u8], rest: &[u8]) -> Bytes {
     [prefix, rest].concat().into()
 }
 
+/// Joins the pieces in what is left of `buffer`, or in a new one that has room for the rows of one changed entry.
+pub(super) fn joined_in(buffer: &mut BytesMut, pieces: &[&[u8]]) -> Bytes {
+    let bytes = pieces.iter().map(|piece| piece.len()).sum();
+    if buffer.capacity() < bytes {
+        *buffer = BytesMut::with_capacity(bytes + 224);
+    }
+    pieces.iter().for_each(|piece| buffer.extend_from_slice(piece));
+    buffer.split().freeze()
+}
+
 /// What the keys of this kind and type begin with.
 pub(super) fn type_prefix(kind: u8, type_id: u64) -> Bytes {
     joined(&[kind], &type_id.to_be_bytes())
@@ -39,8 +49,13 @@ pub(super) fn table_prefix(grain: &GrainId, slot: &str) -> Bytes {
 }
 
 /// The key of a position in an index, which is given in two pieces.
-pub(super) fn position_key(id: IndexId, [head, owner]: [&[u8]; 2]) -> Bytes {
-    [b"x", &id.0.to_be_bytes()[..], head, owner].concat().into()
+pub(super) fn position_key(id: IndexId, position: [&[u8]; 2]) -> Bytes {
+    position_key_in(&mut BytesMut::new(), id, position)
+}
+
+/// The same, [in a buffer](joined_in).
+pub(super) fn position_key_in(buffer: &mut BytesMut, id: IndexId, [head, owner]: [&[u8]; 2]) -> Bytes {
+    joined_in(buffer, &[b"x", &id.0.to_be_bytes(), head, owner])
 }
 
 /// Inboxes lie in 256 buckets. See `due`.

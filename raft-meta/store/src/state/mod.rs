@@ -360,8 +360,8 @@ fn apply_ops<'a>(
     ops: impl ExactSizeIterator<Item = (&'a Op, Terms<'a>)>,
 ) -> io::Result<Vec<StateResult>> {
     let (mut results, mut bytes) = (Vec::new(), 0);
-    // The heads and values of two states each.
-    rows.changes.reserve(4 * ops.len());
+    // The head and the value of a state, and the three rows of a changed index entry, or a second state.
+    rows.changes.reserve(5 * ops.len());
     for (position, (op, terms)) in ops.enumerate() {
         // Clients ask for the rest again.
         let wants_reply = entry.wanted && bytes < REPLY_BYTES;

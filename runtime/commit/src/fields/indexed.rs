@@ -95,8 +95,8 @@ pub struct Indexes {
     pub(crate) is_table: bool,
     decode: Decode,
     open: Open,
-    /// The value of the row [`SAME`].
-    ids: Bytes,
+    /// The value of the row [`SAME`]. Each save copies it, because all threads would contend for a count of references.
+    ids: Vec<u8>,
     /// The store is known to have indexes. An earlier release would take records for the rows of a table.
     is_known: AtomicBool,
 }
@@ -305,11 +305,12 @@ impl Indexes {
         if !is_same {
             self.check_claims(iter::once(&record), || Vec::from_iter(rare.stored.bytes.clone()), claims)?;
         }
-        rare.encoded = Record { bytes: Some(record.clone()), is_told };
-        Ok(match is_same && rare.stored.is_told && !version.0.is_multiple_of(FULL_PERIOD) {
-            true => vec![(same_key, Some(self.ids.clone()))],
-            false => vec![(record_key, Some(record))],
-        })
+        let row = match is_same && rare.stored.is_told && !version.0.is_multiple_of(FULL_PERIOD) {
+            true => (same_key, Some(Bytes::copy_from_slice(&self.ids))),
+            false => (record_key, Some(record.clone())),
+        };
+        rare.encoded = Record { bytes: Some(record), is_told };
+        Ok(vec![row])
     }
 
     fn of_table(&self, table: &Rows, rows: &[RowChange], claims: &[Claim]) -> Result<Vec<RowChange>, String> {
