@@ -128,8 +128,17 @@ impl Devices {
         self.records_with(self.plain.record.clone())
     }
 
-    /// As [`Session::unsaved`].
+    /// As [`Session::unsaved`]. A session without LEFT methods ends in one write, because nothing is called between its
+    /// two last steps (E20).
     pub fn unsaved(&mut self) -> Option<Records> {
+        for index in 0..=self.classes().len() {
+            let session = self.session(index);
+            let Record { session: number, presence, ref hooks, .. } = session.record;
+            let is_unheard = presence == Presence::Leaving && !hooks.iter().any(|hook| hook.is_left);
+            if is_unheard && session.jobs().contains(&Job::Left(number)) {
+                self.done(index, &Job::Left(number), Done::Yes);
+            }
+        }
         let is_unsaved =
             self.sessions_mut().fold(false, |any, session| any | mem::take(&mut session.is_unsaved));
         self.plain.is_unsaved = is_unsaved;
@@ -309,12 +318,12 @@ fn knows(record: &Record, login: &Login) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use millet_core::SessionId;
+    use millet_core::{GrainType, KeyKind, SessionId};
 
     use super::*;
     use crate::{
         connection_id::{ConnectionId, Stage},
-        login::SecretHash,
+        login::{Hook, SecretHash},
     };
 
     /// Brings a login as far as its gateway's word that it still waits.
@@ -382,6 +391,21 @@ mod tests {
         assert!(devices.session(1).jobs().contains(&left));
         devices.done(1, &left, Done::Yes);
         assert_eq!(rooms(&devices), [(3, true)]);
+    }
+
+    #[test]
+    fn e20_a_logout_stores_leaving_only_if_there_is_a_left_method() {
+        for (is_left, stored) in [(false, Presence::Out), (true, Presence::Leaving)] {
+            let (mut devices, pc) = second_device();
+            let (ty, method) = (GrainType::new("Player").unwrap(), "hook".into());
+            let hook = Hook { ty, keys: KeyKind::Text, method, is_left, is_protobuf: false };
+            devices.session_mut(1).record.hooks.push(hook);
+            announce(&mut devices);
+            devices.session_mut(1).closed(pc, true);
+            let records = devices.unsaved().expect("the logout is stored");
+            assert_eq!(records.more.expect("it has a class").classes[0].1.presence, stored);
+            assert_eq!((devices.unsaved(), devices.session(1).jobs().is_empty()), (None, !is_left));
+        }
     }
 
     #[test]
