@@ -5,58 +5,12 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, reason = "only the World touches the outside"))]
 
-use std::{
-    alloc::{GlobalAlloc, Layout},
-    io, thread,
-    time::Duration,
-};
+mod recent;
 
-use mimalloc::MiMalloc;
+use std::{io, thread, time::Duration};
 
 #[global_allocator]
-static ALLOCATOR: Allocator = Allocator;
-
-/// `mi_malloc` aligns a block to its size, up to this.
-const NATURAL_ALIGN: usize = 16;
-
-/// Asks mimalloc for an alignment only where that is needed. [`MiMalloc`] always asks, and mimalloc then takes its slow
-/// path and a larger block for most sizes that are no power of two.
-struct Allocator;
-
-#[expect(unsafe_code, reason = "an allocator")]
-// SAFETY: every block comes from mimalloc, with at least the size and alignment of its layout, and goes back there.
-unsafe impl GlobalAlloc for Allocator {
-    #[inline]
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: this is the signature in `mimalloc.h`, and any size is allowed.
-        unsafe extern "C" {
-            safe fn mi_malloc(size: usize) -> *mut u8;
-        }
-        if layout.align() <= NATURAL_ALIGN.min(layout.size()) {
-            return mi_malloc(layout.size());
-        }
-        // SAFETY: the caller's contract is the same.
-        unsafe { MiMalloc.alloc(layout) }
-    }
-
-    #[inline]
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's contract is the same.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
-    }
-
-    #[inline]
-    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: the caller's contract is the same, and mimalloc resizes the blocks of both its calls.
-        unsafe { MiMalloc.realloc(block, layout, size) }
-    }
-
-    #[inline]
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: the caller's contract is the same, and mimalloc frees the blocks of both its calls.
-        unsafe { MiMalloc.dealloc(block, layout) }
-    }
-}
+static ALLOCATOR: recent::Allocator = recent::Allocator;
 
 /// As often as mimalloc purges by itself in a busy process.
 const PURGE_EVERY: Duration = Duration::from_secs(1);

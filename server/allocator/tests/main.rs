@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, hint::black_box, sync::Barrier, thread, time::Duration};
+use std::{collections::BTreeSet, fs, hint::black_box, sync::Barrier, thread, time::Duration};
 
 const BLOCK_BYTES: usize = 1 << 10;
 const BURST_BYTES: usize = 256 << 20;
@@ -45,6 +45,38 @@ fn is_aligned<T: Copy>(item: T) -> bool {
 #[test]
 fn new_and_grown_blocks_are_aligned() {
     assert_eq!([is_aligned(0_u16), is_aligned(0_u64), is_aligned(0_u128), is_aligned(Line(0))], [true; 4]);
+}
+
+/// Blocks of every size are reused for other sizes, grown and shrunk, while their neighbours live.
+#[test]
+fn reused_blocks_keep_their_bytes_and_overlap_no_other() {
+    let mut live = [const { Vec::<u8>::new() }; 64];
+    for (step, size) in (1..9_000).chain((1..9_000).rev()).enumerate() {
+        let at = step * 7 % live.len();
+        let (block, byte) = (&mut live[at], at as u8 + 1);
+        assert!(*block == vec![byte; block.len()], "step {step}");
+        if step % 3 == 0 {
+            *block = black_box(vec![0; size]);
+            assert!(block.iter().all(|byte| *byte == 0), "step {step}");
+            block.fill(byte);
+        } else {
+            block.reserve_exact(size.saturating_sub(block.len()));
+            block.resize(size, byte);
+            block.shrink_to_fit();
+        }
+    }
+}
+
+#[test]
+fn a_thread_that_ends_returns_its_cached_blocks() {
+    let mut addresses = BTreeSet::new();
+    for _ in 0..200 {
+        let work = || {
+            [(); 16].map(|()| black_box(Vec::<u8>::with_capacity(8000))).map(|block| block.as_ptr().addr())
+        };
+        addresses.extend(thread::spawn(work).join().expect("no panic"));
+    }
+    assert!(addresses.len() < 200 * 16, "no block was used again");
 }
 
 /// With what is swapped out.
