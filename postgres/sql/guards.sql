@@ -75,17 +75,13 @@ end $$;
 -- Takes the locks, records new names of states, and raises the types' generations. Returns the oldest living session.
 create or replace function @.enter(_stamp text, _locks int[], _is_exclusive boolean, _types text[], _slots text[], _tokens bytea[])
 returns bigint language plpgsql as $$
-declare news int[] := '{}'; n int; oldest bigint;
+declare news int[]; n int; oldest bigint;
 begin
-    for i in 1 .. cardinality(_types) loop
-        continue when _types[i] = _types[i - 1] and _slots[i] is not distinct from _slots[i - 1]
-            and substr(_tokens[i], 1, 8) = substr(_tokens[i - 1], 1, 8);
-        perform from @.floors where type = _types[i] and shard = -1 and floor >= substr(_tokens[i], 1, 8);
-        if found and _slots[i] is not null then
-            perform from @.slots where type = _types[i] and slot = _slots[i];
-        end if;
-        if not found then news := news || i; end if;
-    end loop;
+    news := array(select i from generate_subscripts(_types, 1) i where case
+        when _types[i] = _types[i - 1] and _slots[i] is not distinct from _slots[i - 1]
+            and substr(_tokens[i], 1, 8) = substr(_tokens[i - 1], 1, 8) then false
+        else (select floor >= substr(_tokens[i], 1, 8) from @.floors where type = _types[i] and shard = -1) is not true
+            or _slots[i] is not null and (select true from @.slots where type = _types[i] and slot = _slots[i]) is null end);
     perform @.take_locks('{0}', news <> '{}');
     perform @.take_locks(_locks, _is_exclusive);
     oldest := @.verify(_stamp);
@@ -101,20 +97,11 @@ end $$;
 
 -- For each operation, the higher of its type's and its shard's floor. Null if its session has ended.
 create or replace function @.floors_of(_oldest bigint, _types text[], _shards bigint[], _sessions bigint[])
-returns bytea[] language plpgsql as $$
-declare floors bytea[] := '{}'; of_type bytea; of_shard bytea;
-begin
-    for i in 1 .. cardinality(_types) loop
-        if _types[i] is distinct from _types[i - 1] then
-            select floor into of_type from @.floors where type = _types[i] and shard = -1;
-        end if;
-        of_shard := '';
-        if _shards[i] >= 0 then
-            select floor into of_shard from @.floors where type = _types[i] and shard = _shards[i];
-        end if;
-        floors[i] := case when _sessions[i] >= _oldest then greatest(of_type, of_shard, '') end;
-    end loop;
-    return floors;
+returns bytea[] language plpgsql as $$ begin
+    return array(select case when _sessions[i] >= _oldest then greatest(
+            (select floor from @.floors where type = _types[i] and shard = -1),
+            (select floor from @.floors where _shards[i] >= 0 and type = _types[i] and shard = _shards[i]), '') end
+        from generate_subscripts(_types, 1) i);
 end $$;
 
 -- Because of this write, a transaction that has only found its work done waits for the replica too (P10).

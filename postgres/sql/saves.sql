@@ -47,7 +47,25 @@ create or replace procedure @.save_all(
     unfit := @.save_heads(
         _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
     if unfit <> '{}' then rollback; return; end if;
-    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, '{}', '{}', '{}', true);
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, '{}', '{}', '{}', true)
+        where exists (select from @.indexes where type = any (_types));
+    marked := @.mark(_mark);
+    commit;
+end $$;
+
+-- For a group whose only rows carry index entries. No part changes its entries in the indexes that are `_kept`.
+create or replace procedure @.save_listed(
+    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[],
+    _row_parts int[], _row_keys bytea[], _row_values bytea[], _kept bigint[],
+    inout marked bigint default null, inout unfit int[] default null
+) language plpgsql as $$ begin
+    if current_setting('transaction_isolation') <> 'read committed' then call @.begin_write(); end if;
+    unfit := @.save_heads(
+        _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
+    if unfit <> '{}' then rollback; return; end if;
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values, true)
+        where exists (select from @.indexes where type = any (_types) and id <> all (_kept));
     marked := @.mark(_mark);
     commit;
 end $$;
@@ -80,7 +98,8 @@ begin
     end if;
     if unfit <> '{}' then rollback; return; end if;
 
-    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values, true);
+    perform @.follow_indexes(_types, _slots, _keys, _hashes, _is_change, _values, _row_parts, _row_keys, _row_values, true)
+        where exists (select from @.indexes where type = any (_types));
     if _row_parts <> '{}' then
         insert into @.entries select _hashes[p], _types[p], _slots[p], _keys[p], _row_keys[n], _row_values[n]
             from unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is not null and not @.is_reserved(_row_keys[n])

@@ -192,9 +192,18 @@ begin
     perform @.keep_plans();
     floors := @.floors_of(oldest, _types, _shards, _sessions);
     versions := _versions;
-    foreach p in array _lock_order loop
-        head := @.hold(_hashes[p], _types[p], _slots[p], _keys[p]);
-    end loop;
+    if _lock_order <> '{}' and not (select is_spread from @.owner where is_only) then
+        -- This is `hold` for all of them: a conflict locks its row, also if it changes nothing. No state may come twice.
+        insert into @.heads as h (hash, type, slot, key, floor)
+            select _hashes[n], _types[n], _slots[n], _keys[n], ''
+            from (select _lock_order[i], _lock_order[i - 1] from generate_subscripts(_lock_order, 1) i) o (n, previous)
+            where (_keys[n], _slots[n], _types[n]) is distinct from (_keys[previous], _slots[previous], _types[previous])
+            on conflict (type, slot, key, hash) do update set floor = h.floor where false;
+    else
+        foreach p in array _lock_order loop
+            head := @.hold(_hashes[p], _types[p], _slots[p], _keys[p]);
+        end loop;
+    end if;
     <<commits>> for c in 1 .. cardinality(_part_ends) loop
         first_part := coalesce(_part_ends[c - 1], 0) + 1;
         first_sent := coalesce(_sent_ends[c - 1], 0) + 1;

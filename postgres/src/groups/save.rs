@@ -1,4 +1,4 @@
-//! The optimistic fast path of a commit, through the procedures `save_all` and `save_with_items`.
+//! The optimistic fast path of a commit, through the procedures `save_all`, `save_listed` and `save_with_items`.
 //!
 //! They update the existing rows of a whole group with set-based SQL, and store all or nothing. If a commit does not
 //! fit, the group is sent again without it. `link` passes that commit to the general path (`commit`) for its outcome.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::{
     sabotage,
-    store::{Budget, Change, Commit, Outgoing, Part, Version},
+    store::{Budget, Change, Commit, Outgoing, Part, TableHeader, Version, listing},
 };
 
 use super::{
@@ -82,13 +82,16 @@ async fn try_all(pool: &Pool, group: &[Option<&Commit>]) -> Result<BTreeSet<usiz
     let heads = [&columns.tokens()[..], &columns.states(), &changes].concat();
     let ((row_parts, rows), (taken_parts, taken)) = (parts.items(Part::rows), parts.items(Part::taken));
     let (sent_parts, sent, rooms) = parts.messages(group);
-    let row = if rows.is_empty() && taken.is_empty() && sent.is_empty() {
+    let row_columns: [&dyn Argument; _] =
+        [&row_parts, &each(&rows, |(key, _)| &key[..]), &each(&rows, |(_, value)| value.as_deref())];
+    let has_messages = !taken.is_empty() || !sent.is_empty();
+    let row = if rows.is_empty() && !has_messages {
         pool.call("call @.save_all(..)", &heads).await?
+    } else if rows.iter().all(|(key, _)| listing::is_reserved(key)) && !has_messages {
+        pool.call("call @.save_listed(..)", &[&heads[..], &row_columns, &[&parts.kept_indexes()]].concat())
+            .await?
     } else {
         let items: [&dyn Argument; _] = [
-            &row_parts,
-            &each(&rows, |(key, _)| &key[..]),
-            &each(&rows, |(_, value)| value.as_deref()),
             &taken_parts,
             &each(&taken, |id| codec::message_id(*id)),
             &sent_parts,
@@ -99,11 +102,21 @@ async fn try_all(pool: &Pool, group: &[Option<&Commit>]) -> Result<BTreeSet<usiz
             &each(&sent, |message| &message.body[..]),
             &rooms,
         ];
-        pool.call("call @.save_with_items(..)", &[&heads[..], &items].concat()).await?
+        pool.call("call @.save_with_items(..)", &[&heads[..], &row_columns, &items].concat()).await?
     };
     let commit_of = |position: i32| parts.commits.get(usize::try_from(position - 1).ok()?).copied();
     let unfit = column::<Vec<i32>>(&row, "unfit")?.into_iter().map(commit_of).collect::<Option<_>>();
     unfit.ok_or_else(|| Failure::Broken("an answer names a part that was not sent".into()))
+}
+
+/// The indexes in which the save of a plain state keeps its entries.
+fn kept_by(part: &Part) -> impl Iterator<Item = i64> {
+    let is_plain = part.value().is_some_and(|value| TableHeader::decode(value).is_none());
+    let ids = match part.rows() {
+        [(key, Some(ids))] if is_plain && key == listing::SAME => &ids[..],
+        _ => &[],
+    };
+    ids.as_chunks().0.iter().copied().map(i64::from_be_bytes)
 }
 
 impl<'a> Parts<'a> {
@@ -123,6 +136,22 @@ impl<'a> Parts<'a> {
             .zip(&self.all)
             .flat_map(|(position, part)| of(part).iter().map(move |item| (position, item)))
             .unzip()
+    }
+
+    /// The ids of the indexes in which no part changes an entry, as far as any part says so.
+    fn kept_indexes(&self) -> Vec<i64> {
+        let mut states = Vec::<(&Part, Vec<i64>)>::new();
+        for part in self.all.iter().filter(|part| *part.change() != Change::Check) {
+            let is_alike = |other: &Part| {
+                other.write().slot == part.write().slot && other.write().grain.ty == part.write().grain.ty
+            };
+            let kept = || kept_by(part);
+            match states.iter_mut().find(|(first, _)| is_alike(first)) {
+                Some((_, ids)) => ids.retain(|id| kept().any(|own| own == *id)),
+                None => states.push((part, kept().collect())),
+            }
+        }
+        states.into_iter().flat_map(|(_, ids)| ids).collect()
     }
 
     /// The messages in their own order, each with the position of a part of its commit. A commit's first message to an

@@ -27,6 +27,7 @@ const OTHER: IndexId = IndexId(8);
 pub async fn run_indexes<S: StateStore>(make: impl AsyncFn() -> S) {
     k1_entries_change_with_their_commit_and_are_read_in_order(&make().await).await;
     k1_a_save_brings_entries_as_a_commit_does(&make().await).await;
+    k3_a_save_that_keeps_its_entries_speaks_for_no_other(&make().await).await;
     k3_a_write_without_entries_leaves_a_mark(&make().await).await;
     k3_a_fill_counts_only_for_the_value_that_it_has_read(&make().await).await;
     k5_rows_take_their_entries_along(&make().await).await;
@@ -131,6 +132,19 @@ async fn k1_a_save_brings_entries_as_a_commit_does(s: &impl StateStore) {
     assert_eq!(listed(3, &same(OTHER)).await, Ok(4));
     assert_eq!(shown(s, all()).await, "?1");
     assert_eq!(s.rows(RowRange::all(&grain(1), "profile")).await.expect("readable").rows.items, []);
+}
+
+async fn k3_a_save_that_keeps_its_entries_speaks_for_no_other(s: &impl StateStore) {
+    register(s).await;
+    let same = || vec![(Bytes::from_static(SAME), Some(ID.0.to_be_bytes().to_vec().into()))];
+    commit(s, [1, 2, 3, 4].map(|key| save(key, 0, "a").with_rows(vec![record("", &["a"])])))
+        .await
+        .expect("free");
+    commit(s, [1, 2].map(|key| save(key, 1, "b").with_rows(same()))).await.expect("current");
+    assert_eq!(shown(s, all()).await, "a:1 a:2 a:3 a:4");
+    commit(s, [save(1, 2, "c").with_rows(same()), save(3, 1, "c")]).await.expect("current");
+    commit(s, [save(2, 2, "c"), save(4, 1, "c").with_rows(same())]).await.expect("current");
+    assert_eq!(shown(s, all()).await, "a:1 a:4 ?2 ?3");
 }
 
 async fn k3_a_write_without_entries_leaves_a_mark(s: &impl StateStore) {

@@ -41,7 +41,8 @@ pub const KEYS: usize = 64;
 /// The most bytes of a projection's JSON, which every entry repeats.
 pub const SHOWN_BYTES: usize = 1024;
 /// One save of so many brings its record in any case. That ends the mark of a state that changes too often for a repair.
-const FULL_PERIOD: u64 = 32;
+/// Such a state saves every few milliseconds. A shorter period puts a record into most groups of PostgreSQL's saves.
+const FULL_PERIOD: u64 = 256;
 
 /// What names an index. Its entries are filled anew if anything but `is_unique` changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
