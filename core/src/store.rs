@@ -13,6 +13,8 @@ pub mod listing;
 mod row_key;
 mod rows;
 mod scan;
+#[doc(hidden)]
+pub mod start;
 
 use bytes::Bytes;
 
@@ -297,6 +299,12 @@ pub trait StateStore: Send + Sync + 'static {
     #[doc(hidden)]
     fn index(&self, _request: index::IndexRequest) -> BoxFuture<'_, Result<index::IndexAnswer, StoreError>> {
         unsupported("index")
+    }
+
+    /// Requests that save an activation whole rounds. They bypass the other methods, so a store that wraps one has none.
+    #[doc(hidden)]
+    fn shortcuts(&self) -> Option<&dyn start::Shortcuts> {
+        None
     }
 }
 

@@ -4444,6 +4444,9 @@ impl ::prost::Name for StateBatchRequest {
 pub struct StateBatchResponse {
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<StateOpResult>,
+    /// An index of the log that includes all that the answer rests on. 0 from a build that does not say.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
 }
 impl ::prost::Name for StateBatchResponse {
     const NAME: &'static str = "StateBatchResponse";
@@ -4462,7 +4465,7 @@ pub struct StateQuery {
 }
 /// Nested message and enum types in `StateQuery`.
 pub mod state_query {
-    /// A leader that has the table at `known_version` answers without asking the other members.
+    /// With `known_version`, see `StateReadRequest.seen_index`.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Rows {
         #[prost(message, optional, tag = "1")]
@@ -4498,6 +4501,8 @@ pub mod state_query {
         pub from: ::core::option::Option<super::StateMessageId>,
         #[prost(uint64, tag = "3")]
         pub limit: u64,
+        #[prost(uint64, optional, tag = "4")]
+        pub known_version: ::core::option::Option<u64>,
     }
     impl ::prost::Name for Inbox {
         const NAME: &'static str = "Inbox";
@@ -4847,6 +4852,10 @@ pub struct StateReadRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub queries: ::prost::alloc::vec::Vec<StateQuery>,
+    /// The highest `index` that the client was answered. A leader that has applied it, and has the known version of each
+    /// query, answers without asking the other members.
+    #[prost(uint64, optional, tag = "3")]
+    pub seen_index: ::core::option::Option<u64>,
     #[prost(bool, tag = "15")]
     pub forwarded: bool,
 }
@@ -4864,6 +4873,9 @@ impl ::prost::Name for StateReadRequest {
 pub struct StateReadResponse {
     #[prost(message, repeated, tag = "1")]
     pub found: ::prost::alloc::vec::Vec<StateFound>,
+    /// As in StateBatchResponse.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
 }
 impl ::prost::Name for StateReadResponse {
     const NAME: &'static str = "StateReadResponse";
@@ -4873,6 +4885,168 @@ impl ::prost::Name for StateReadResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.v1.StateReadResponse".into()
+    }
+}
+/// `core/src/store/start.rs` describes these.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateStart {
+    #[prost(message, optional, tag = "1")]
+    pub grain: ::core::option::Option<GrainId>,
+    #[prost(message, repeated, tag = "2")]
+    pub states: ::prost::alloc::vec::Vec<state_start::Wanted>,
+    #[prost(uint64, tag = "3")]
+    pub session: u64,
+    #[prost(oneof = "state_start::Access", tags = "4, 5, 6")]
+    pub access: ::core::option::Option<state_start::Access>,
+}
+/// Nested message and enum types in `StateStart`.
+pub mod state_start {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Wanted {
+        #[prost(string, tag = "1")]
+        pub slot: ::prost::alloc::string::String,
+        #[prost(bool, tag = "2")]
+        pub wants_rows: bool,
+    }
+    impl ::prost::Name for Wanted {
+        const NAME: &'static str = "Wanted";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateStart.Wanted".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateStart.Wanted".into()
+        }
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Load {
+        #[prost(uint32, tag = "1")]
+        pub shard: u32,
+        #[prost(message, optional, tag = "2")]
+        pub epoch: ::core::option::Option<super::Epoch>,
+    }
+    impl ::prost::Name for Load {
+        const NAME: &'static str = "Load";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateStart.Load".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateStart.Load".into()
+        }
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Access {
+        #[prost(message, tag = "4")]
+        Open(super::Epoch),
+        #[prost(message, tag = "5")]
+        Load(Load),
+        /// The activation's number.
+        #[prost(uint32, tag = "6")]
+        OpenWhenLeased(u32),
+    }
+}
+impl ::prost::Name for StateStart {
+    const NAME: &'static str = "StateStart";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateStart".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateStart".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateStarted {
+    #[prost(message, optional, tag = "1")]
+    pub grant: ::core::option::Option<Grant>,
+    #[prost(message, repeated, tag = "2")]
+    pub states: ::prost::alloc::vec::Vec<state_started::Loaded>,
+}
+/// Nested message and enum types in `StateStarted`.
+pub mod state_started {
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Page {
+        #[prost(message, repeated, tag = "1")]
+        pub rows: ::prost::alloc::vec::Vec<super::StateRow>,
+        #[prost(bool, tag = "2")]
+        pub has_more: bool,
+    }
+    impl ::prost::Name for Page {
+        const NAME: &'static str = "Page";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateStarted.Page".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateStarted.Page".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Loaded {
+        #[prost(uint64, tag = "1")]
+        pub version: u64,
+        #[prost(bytes = "bytes", optional, tag = "2")]
+        pub value: ::core::option::Option<::prost::bytes::Bytes>,
+        #[prost(message, optional, tag = "3")]
+        pub rows: ::core::option::Option<Page>,
+    }
+    impl ::prost::Name for Loaded {
+        const NAME: &'static str = "Loaded";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateStarted.Loaded".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateStarted.Loaded".into()
+        }
+    }
+}
+impl ::prost::Name for StateStarted {
+    const NAME: &'static str = "StateStarted";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateStarted".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateStarted".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateStartRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub starts: ::prost::alloc::vec::Vec<StateStart>,
+    #[prost(bool, tag = "15")]
+    pub forwarded: bool,
+}
+impl ::prost::Name for StateStartRequest {
+    const NAME: &'static str = "StateStartRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateStartRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateStartRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateStartResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub started: ::prost::alloc::vec::Vec<StateStarted>,
+    /// As in StateBatchResponse.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+}
+impl ::prost::Name for StateStartResponse {
+    const NAME: &'static str = "StateStartResponse";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateStartResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateStartResponse".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5151,6 +5325,28 @@ pub mod state_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Index"));
             crate::unary::call(&mut self.inner, req, path, codec).await
         }
+        /// Opens or loads all states of grains, with their first rows. Answers at least the first grain.
+        pub async fn start(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StateStartRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateStartResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Start");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Start"));
+            crate::unary::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5203,6 +5399,14 @@ pub mod state_server {
             request: tonic::Request<super::StateIndexRequest>,
         ) -> std::result::Result<
             tonic::Response<super::StateIndexResponse>,
+            tonic::Status,
+        >;
+        /// Opens or loads all states of grains, with their first rows. Answers at least the first grain.
+        async fn start(
+            &self,
+            request: tonic::Request<super::StateStartRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateStartResponse>,
             tonic::Status,
         >;
     }
@@ -5483,6 +5687,49 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = IndexSvc(inner);
+                        let (method, codec) = crate::unary::boxed(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.State/Start" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartSvc<T: State>(pub Arc<T>);
+                    impl<T: State> tonic::server::UnaryService<super::StateStartRequest>
+                    for StartSvc<T> {
+                        type Response = super::StateStartResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StateStartRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as State>::start(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartSvc(inner);
                         let (method, codec) = crate::unary::boxed(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

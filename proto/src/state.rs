@@ -2,6 +2,7 @@
 
 mod found;
 mod query;
+mod start;
 
 use bytes::Bytes;
 use millet_core::{

@@ -14,6 +14,7 @@ mod counters;
 mod decoders;
 mod deploys;
 mod edge;
+mod first_calls;
 mod floods;
 mod grains;
 mod memory_bound;

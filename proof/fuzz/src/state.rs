@@ -163,7 +163,7 @@ fn queries(grain: GrainId, slot: &str) -> [Query; 8] {
         Query::Scan(Scan::all(&grain.ty, slot)),
         Query::TypeIds,
         Query::Floors(grain.ty.clone()),
-        Query::Inbox { grain, from: MessageId::default(), limit: 9 },
+        Query::Inbox { grain, from: MessageId::default(), limit: 9, known: None },
     ]
 }
 

@@ -31,6 +31,8 @@ pub enum Query {
         from: MessageId,
         /// The most messages to return.
         limit: usize,
+        /// As [`RowRange::known`], for the state [`INBOX_SLOT`](millet_core::store::INBOX_SLOT).
+        known: Option<Version>,
     },
     /// Grains that have a message due.
     Due {
@@ -71,9 +73,10 @@ impl From<Query> for wire::StateQuery {
                 let known_version = known.map(|version| version.0);
                 Kind::Rows(state_query::Rows { grain, slot, start, end, is_reverse, limit, known_version })
             }
-            Query::Inbox { grain, from, limit } => {
+            Query::Inbox { grain, from, limit, known } => {
                 let (grain, from) = (Some(grain.into()), Some(from.into()));
-                Kind::Inbox(state_query::Inbox { grain, from, limit: limit as u64 })
+                let known_version = known.map(|version| version.0);
+                Kind::Inbox(state_query::Inbox { grain, from, limit: limit as u64, known_version })
             }
             Query::Due { now_ms, after, limit } => {
                 Kind::Due(state_query::Due { now_ms, after: after.map(Into::into), limit: limit as u64 })
@@ -114,7 +117,8 @@ impl TryFrom<wire::StateQuery> for Query {
             }),
             Kind::Inbox(q) => {
                 let from = required(q.from, "Inbox.from")?.into();
-                Self::Inbox { grain: grain(q.grain)?, from, limit: size(q.limit) }
+                let known = q.known_version.map(Version);
+                Self::Inbox { grain: grain(q.grain)?, from, limit: size(q.limit), known }
             }
             Kind::Due(q) => {
                 let after = q.after.map(GrainId::try_from).transpose()?;

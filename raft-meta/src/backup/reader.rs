@@ -103,7 +103,7 @@ impl StateStore for BackupReader {
     }
 
     fn inbox<'a>(&'a self, grain: &'a GrainId, from: MessageId, limit: usize) -> Answer<'a, Page<Incoming>> {
-        let query = Query::Inbox { grain: grain.clone(), from, limit };
+        let query = Query::Inbox { grain: grain.clone(), from, limit, known: None };
         Box::pin(async {
             if let Found::Inbox(page) = self.ask(query)? { Ok(page) } else { Err(unanswered()) }
         })

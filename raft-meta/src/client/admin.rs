@@ -177,7 +177,7 @@ impl SteerClient {
         let mut last = Failure::late();
         for n in 1..=ATTEMPTS {
             let request = conditional(Request::new(message.clone()), self.if_revision);
-            last = match self.channels.attempt(attempt_timeout(n), |channel| send(channel, request)).await? {
+            last = match self.channels.attempt(attempt_timeout(n), |way| send(way.channel, request)).await? {
                 Ok(answer) => return Ok(answer),
                 Err(Some(status)) if is_outdated(&status) => {
                     self.is_outdated.store(true, Ordering::Relaxed);

@@ -11,7 +11,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::{Code, Response, Status, metadata::MetadataMap, transport::Channel};
 
-use super::{MetaError, detour::Detour};
+use super::{
+    MetaError,
+    detour::Detour,
+    own::{OwnMember, Way},
+};
 use crate::{
     Dial,
     headers::{LEADER_HEADER, NOT_DONE_HEADER},
@@ -110,6 +114,7 @@ pub(super) struct Channels {
     /// How long attempts take, with those that time out.
     pub(super) latency: Histogram,
     configured: Vec<String>,
+    own: Option<Arc<OwnMember>>,
     list: Mutex<MemberList>,
 }
 
@@ -147,8 +152,14 @@ impl Channels {
             dial,
             latency: Histogram::default(),
             configured: members.to_vec(),
+            own: None,
             list: Mutex::default(),
         }
+    }
+
+    /// Offers attempts the member in this process.
+    pub(super) fn beside(self, own: Option<Arc<OwnMember>>) -> Self {
+        Self { own, ..self }
     }
 
     /// Locks the member list, and rebuilds it if the address book has changed.
@@ -168,11 +179,16 @@ impl Channels {
 
     /// The connection to a member. The index wraps around.
     pub(super) fn channel(&self, member: usize) -> Result<Channel, Failure> {
+        self.way(member).map(|way| way.channel)
+    }
+
+    fn way(&self, member: usize) -> Result<Way, Failure> {
         let mut list = self.list();
         let entry = list
             .entry(member)
             .ok_or_else(|| Failure::Refused("no metadata members are configured".into()))?;
-        Ok(entry.connection.channel(&self.dial))
+        let own = self.own.as_ref().filter(|own| *own.addr == *entry.connection.addr).cloned();
+        Ok(Way { channel: entry.connection.channel(&self.dial), own })
     }
 
     /// The index of the presumed leader.
@@ -260,13 +276,13 @@ impl Channels {
     pub(super) async fn attempt<T, F>(
         &self,
         limit: Duration,
-        send: impl FnOnce(Channel) -> F,
+        send: impl FnOnce(Way) -> F,
     ) -> Result<Result<T, Option<Status>>, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let member = self.leader();
-        let (request, sent) = (send(self.channel(member)?), now());
+        let (request, sent) = (send(self.way(member)?), now());
         let outcome = tokio::time::timeout(limit, request).await;
         self.latency.record(now() - sent);
         Ok(match outcome {
@@ -287,11 +303,7 @@ impl Channels {
     }
 
     /// As [`Channels::attempt`], with the failure classified.
-    pub(super) async fn ask<T, F>(
-        &self,
-        limit: Duration,
-        send: impl FnOnce(Channel) -> F,
-    ) -> Result<T, Failure>
+    pub(super) async fn ask<T, F>(&self, limit: Duration, send: impl FnOnce(Way) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {

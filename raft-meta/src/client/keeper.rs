@@ -97,7 +97,7 @@ impl KeeperClient {
         let mut why = Failure::NotDone("no metadata members are configured".into());
         for _ in 0..self.channels.len() {
             let (request, sent, member) = (request.clone(), now(), self.channels.leader());
-            let answer = self.channels.ask(OPEN, async |to| Wire::new(to).open(request).await);
+            let answer = self.channels.ask(OPEN, async |way| Wire::new(way.channel).open(request).await);
             // The keeper gives up before the attempt does.
             match watching(answer, patience, || self.channels.pass_over(member, sent)).await {
                 Ok(answer) => return answer.try_into().map_err(|e| Failure::unreadable(e).into()),

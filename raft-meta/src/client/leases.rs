@@ -20,6 +20,7 @@ use super::{
     ClientOptions, MetaError,
     batch::{Batcher, Request},
     channels::{ATTEMPT, Channels, Failure},
+    own::{OwnMember, call},
 };
 use crate::{AddressBook, headers::BEHIND_HEADER, raft::connection::now, status::ClusterStatus};
 
@@ -49,7 +50,14 @@ pub struct MetaClient {
 impl MetaClient {
     /// Starts the client's tasks; connects when first used.
     pub fn new(options: &ClientOptions) -> Self {
-        let channels = Arc::new(Channels::new(&options.cluster, &options.members, options.dial.clone()));
+        Self::beside(options, None)
+    }
+
+    /// As [`new`](Self::new), for a node that may be a member.
+    #[doc(hidden)]
+    pub fn beside(options: &ClientOptions, own: Option<Arc<OwnMember>>) -> Self {
+        let channels =
+            Arc::new(Channels::new(&options.cluster, &options.members, options.dial.clone()).beside(own));
         let ops = Arc::new(Batcher::start(Ops(Arc::clone(&channels)), "meta-batch", &options.spawner));
         let lookups =
             Arc::new(Batcher::start(Lookups(Arc::clone(&channels)), "meta-lookup", &options.spawner));
@@ -287,7 +295,7 @@ impl Request for Ops {
             let ops = ops.into_iter().map(Into::into).collect();
             let request =
                 wire::MetaBatchRequest { cluster: self.0.cluster.to_string(), ops, forwarded: false };
-            let answer = self.0.ask(limit, async |to| Wire::new(to).batch(request).await).await?;
+            let answer = self.0.ask(limit, async |way| call!(way, Wire::new, meta.batch(request))).await?;
             Ok(answer
                 .results
                 .into_iter()
@@ -321,7 +329,7 @@ impl Request for Lookups {
             let grains = grains.into_iter().map(Into::into).collect();
             let request =
                 wire::LookupRequest { cluster: self.0.cluster.to_string(), grains, forwarded: false };
-            let answer = self.0.ask(limit, async |to| Wire::new(to).lookup(request).await).await?;
+            let answer = self.0.ask(limit, async |way| call!(way, Wire::new, meta.lookup(request))).await?;
             let held = |r: wire::LookupResult| {
                 r.held.map(Holder::try_from).transpose().map_err(|e| Failure::unreadable(e).into())
             };

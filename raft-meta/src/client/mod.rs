@@ -2,6 +2,7 @@
 //!
 //! Leaders change and answers get lost, and a commit costs much more than one operation in it. So the clients find the
 //! leader by following hints (`channels`), retry, and pack the operations of many callers into one request (`batch`).
+//! Batches for a member in the same process skip the network (`own`).
 //!
 //! Invariants:
 //!
@@ -29,6 +30,7 @@ mod condition;
 mod detour;
 mod keeper;
 mod leases;
+mod own;
 mod state;
 
 use std::sync::Arc;
@@ -43,6 +45,7 @@ pub use keeper::KeeperClient;
 pub use keeper::LinkExchange;
 pub use leases::{MetaClient, Watch};
 pub use millet_core::lease::{Acquired, MetaError};
+pub use own::OwnMember;
 pub use state::StateClient;
 
 pub use crate::status::{ClusterStatus, GroupStatus, MemberRow};

@@ -1,8 +1,12 @@
 //! The part of a member that runs once it belongs to a cluster: log, groups, and the leader's driver.
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, atomic::AtomicU64},
+};
 
-use millet_core::{BootTime, Clock, Histogram, NodeId};
+use millet_core::{Clock, Histogram, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -71,8 +75,8 @@ pub(crate) struct Running {
     /// The same for the `state` group.
     pub(crate) state_in_flight: Semaphore,
     pub(crate) reader: StateReader,
-    /// Until then, rows at a known version are read without a read index.
-    pub(crate) state_recent_until: Mutex<BootTime>,
+    /// The highest index of `state` that a proposal or a read index of this member has seen applied.
+    pub(crate) state_confirmed: AtomicU64,
     readers: Executor,
     reads: Semaphore,
     engine: Arc<dyn engine::Engine>,
@@ -171,7 +175,7 @@ impl Running {
             in_flight: Semaphore::new(IN_FLIGHT),
             state_in_flight: Semaphore::new(IN_FLIGHT),
             reader,
-            state_recent_until: Mutex::default(),
+            state_confirmed: AtomicU64::new(0),
             readers: storage.readers,
             reads: Semaphore::new(READS),
             engine: storage.engine,

@@ -55,6 +55,11 @@ impl Shared {
         self.identity.lock().node
     }
 
+    /// The address that this member advertises.
+    pub(crate) fn addr(&self) -> &str {
+        &self.options.addr
+    }
+
     pub(crate) fn threads(&self) -> Arc<dyn Threads> {
         Arc::clone(&self.options.threads)
     }

@@ -313,10 +313,10 @@ impl Group {
     }
 
     /// Confirms with a quorum that this member leads and waits until everything committed before the
-    /// call is applied here (read index; never a lease read, R24).
-    pub(crate) async fn read_index(&self) -> Result<(), ProposeError> {
+    /// call is applied here (read index; never a lease read, R24). Returns that index.
+    pub(crate) async fn read_index(&self) -> Result<u64, ProposeError> {
         match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
-            Ok(_) => Ok(()),
+            Ok(read) => Ok(ours(read.index())),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(f))) => {
                 Err(ProposeError::NotLeader(leader_of(f)))
             }

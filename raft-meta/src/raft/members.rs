@@ -225,7 +225,7 @@ impl Roster for Group {
     }
 
     fn read(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
-        Box::pin(self.read_index())
+        Box::pin(async { self.read_index().await.map(drop) })
     }
 }
 

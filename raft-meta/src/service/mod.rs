@@ -52,6 +52,7 @@ use millet_proto::{
 use tonic::{Status, metadata::MetadataValue, service::Routes};
 
 use crate::{
+    client::OwnMember,
     headers::{LEADER_HEADER, NOT_DONE_HEADER},
     member::{Member, Running, Shared},
     raft::{Group, MESSAGE_BYTES, ProposeError, wrong_receiver},
@@ -67,6 +68,16 @@ impl Member {
     /// The tonic services to serve.
     pub fn services(&self) -> Services {
         Services { shared: Arc::clone(&self.shared) }
+    }
+
+    /// The services for clients in this process.
+    #[doc(hidden)]
+    pub fn as_own(&self) -> OwnMember {
+        OwnMember {
+            addr: self.shared.addr().to_owned(),
+            meta: Box::new(leases::Service(Arc::clone(&self.shared))),
+            state: Box::new(state::Service(Arc::clone(&self.shared))),
+        }
     }
 }
 
@@ -169,10 +180,10 @@ fn check_batch(ops: usize) -> Result<(), Status> {
     Ok(())
 }
 
-/// Waits for the group's read index. A read changes nothing: whatever went wrong, nothing was done.
-async fn confirm_read(group: &Group, limit: Duration) -> Result<(), Status> {
+/// Waits for the group's read index, and returns it. A read changes nothing: whatever went wrong, nothing was done.
+async fn confirm_read(group: &Group, limit: Duration) -> Result<u64, Status> {
     match tokio::time::timeout(limit, group.read_index()).await {
-        Ok(Ok(_)) => Ok(()),
+        Ok(Ok(index)) => Ok(index),
         Ok(Err(ProposeError::Unknown(why))) => Err(not_done(why, None)),
         Ok(Err(e @ ProposeError::NotLeader(_))) => Err(refused(e)),
         Err(_) => Err(not_done("no quorum answered in time", None)),

@@ -1,14 +1,20 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
-//! read the applied state. Rows at a version that their owner names need only a recent read index or proposal.
+//! read the applied state.
+//!
+//! An owner that reads its own table or inbox needs no read index, because it knows their version. But versions begin
+//! again after a sweep, and a deposed leader may have an earlier table with the same one. So each answer carries a log
+//! index, and a member that is behind the highest that its client has seen asks the quorum.
 
 mod index;
+mod start;
 
-use std::{io, sync::Arc, time::Duration};
-
-use millet_core::{
-    BootTime,
-    store::{StoreError, Version},
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
 };
+
+use millet_core::store::{StoreError, Version, start::Start};
 use millet_proto::{
     state::{Found, Op, Query, result_to_wire},
     wire::{self, state_client::StateClient, state_op::Kind, state_server::State},
@@ -31,9 +37,6 @@ use crate::{
 
 /// An entry that is not committed after this is answered as unknown: the client asks elsewhere.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a read index or a proposal serves rows at a known version. A table's versions begin again once it is emptied, its owner's
-/// session has ended, and its head is swept. All that and a change of leader must take longer than this.
-const RECENT: Duration = Duration::from_millis(100);
 /// Bytes of one log entry. It travels whole between members, whose messages are twice as long.
 const ENTRY_BYTES: usize = MESSAGE_BYTES / 2;
 /// An entry takes one in-flight permit, and one more for every this many bytes.
@@ -63,10 +66,9 @@ async fn propose(running: &Running, command: StateCommand) -> Result<Vec<StateRe
     let Ok(_permit) = running.state_in_flight.acquire_many(u32::try_from(permits).unwrap_or(1)).await else {
         return Err(not_done("this member is stopping", None));
     };
-    let began = running.clock.boottime();
     let proposal = tokio::time::timeout(COMMIT_TIMEOUT, running.state.propose(command)).await;
-    let (_, reply) = proposal.map_err(|_| late())?.map_err(refused)?;
-    note_confirmed(running, began);
+    let (index, reply) = proposal.map_err(|_| late())?.map_err(refused)?;
+    running.state_confirmed.fetch_max(index, Ordering::AcqRel);
     StateReply::decode(&reply).map(|r| r.0).map_err(|e| Status::internal(e.to_string()))
 }
 
@@ -75,17 +77,14 @@ async fn read<T: Send + 'static>(
     running: &Running,
     work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
-    let began = running.clock.boottime();
-    confirm_read(&running.state, COMMIT_TIMEOUT).await?;
-    note_confirmed(running, began);
+    let index = confirm_read(&running.state, COMMIT_TIMEOUT).await?;
+    running.state_confirmed.fetch_max(index, Ordering::AcqRel);
     read_applied(running, work).await
 }
 
-/// This member has applied all that was committed at `began`. An applied proposal proves that as a read index does, so
-/// the rows of a leased grain need no quorum just after its states were opened.
-fn note_confirmed(running: &Running, began: BootTime) {
-    let mut until = running.state_recent_until.lock();
-    *until = began.after(RECENT).max(*until);
+/// An index that includes all that this member has answered so far.
+fn confirmed(running: &Running) -> u64 {
+    running.state_confirmed.load(Ordering::Acquire)
 }
 
 /// Reads what this member has applied, which may be outdated.
@@ -106,15 +105,11 @@ async fn with_patches(running: &Running, ops: Vec<Op>) -> Result<Vec<PackedOp>, 
     Ok(patches.into_iter().zip(ops).map(|(patches, op)| patches.pack(op)).collect())
 }
 
-/// Answers the first queries. Rows at a known version need no quorum within [`RECENT`] of the last one.
-async fn query(running: &Running, queries: Arc<[Query]>) -> Result<Vec<Found>, Status> {
-    let known = |query: &Query| if let Query::Rows(range) = query { range.known } else { None };
-    let is_recent = running.clock.boottime() < *running.state_recent_until.lock();
-    if is_recent && queries.iter().all(|query| known(query).is_some()) {
+/// Answers the first queries, without a quorum where the module's rule allows it.
+async fn query(running: &Running, queries: Arc<[Query]>, seen: Option<u64>) -> Result<Vec<Found>, Status> {
+    if seen.is_some_and(|seen| seen <= confirmed(running)) {
         let asked = queries.clone();
-        let found = read_applied(running, move |reader| reader.query(&asked)).await?;
-        let version = |found: &Found| if let Found::Rows(page) = found { Some(page.version) } else { None };
-        if found.iter().zip(&*queries).all(|(found, query)| version(found) == known(query)) {
+        if let Some(found) = read_applied(running, move |reader| reader.query_known(&asked)).await? {
             return Ok(found);
         }
     }
@@ -244,6 +239,7 @@ impl Service {
         let results = results.into_iter().map(result_to_wire).collect::<Option<_>>();
         Ok(wire::StateBatchResponse {
             results: results.ok_or_else(|| Status::unavailable("outcome unknown"))?,
+            index: confirmed(running),
         })
     }
 }
@@ -288,8 +284,26 @@ impl State for Service {
         check_batch(message.queries.len())?;
         let queries =
             message.queries.into_iter().map(Query::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
-        let found = query(&running, queries.into()).await?;
-        Ok(Response::new(wire::StateReadResponse { found: found.into_iter().map(Into::into).collect() }))
+        let found = query(&running, queries.into(), message.seen_index).await?;
+        let found = found.into_iter().map(Into::into).collect();
+        Ok(Response::new(wire::StateReadResponse { found, index: confirmed(&running) }))
+    }
+
+    async fn start(
+        &self,
+        request: Request<wire::StateStartRequest>,
+    ) -> Result<Response<wire::StateStartResponse>, Status> {
+        let message = request.into_inner();
+        let (route, running) = self.route(&message.cluster, message.forwarded)?;
+        if let Route::There(addr) = route {
+            let message = wire::StateStartRequest { forwarded: true, ..message };
+            return pass_on(&running.forward, &addr, async move |to| client(to).start(message).await).await;
+        }
+        check_batch(message.starts.len())?;
+        let starts =
+            message.starts.into_iter().map(Start::try_from).collect::<Result<_, _>>().map_err(bad)?;
+        let started = self.start_here(&running, starts).await?.into_iter().map(Into::into).collect();
+        Ok(Response::new(wire::StateStartResponse { started, index: confirmed(&running) }))
     }
 
     async fn index(

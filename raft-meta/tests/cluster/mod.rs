@@ -13,5 +13,6 @@ mod moves;
 mod patches;
 mod rig;
 mod slow;
+mod starts;
 mod state_level;
 mod state_store;

@@ -6,11 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use millet_core::{
     Epoch, Grant, SessionId, ShardId, limits,
-    store::{Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Token, Version, Write},
+    store::{
+        Change, Commit, MessageId, MoveSource, Outgoing, Part, RowRange, StateStore, StoreError, Token,
+        Version, Write, start::Shortcuts as _,
+    },
 };
 use millet_proto::{
-    state::{Op, result_from_wire},
-    wire::{StateBatchRequest, state_client::StateClient},
+    state::{Op, Query, result_from_wire},
+    wire::{StateBatchRequest, StateReadRequest, state_client::StateClient},
 };
 use millet_raft_meta::{EngineKind, Timing};
 use millet_testkit::{store_suite, until_async};
@@ -112,36 +115,55 @@ async fn r2_the_store_learns_of_the_oldest_living_session() {
 
 /// For all that it knows, the others have a new leader and newer states. A table may be made anew there, with the same version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
+async fn r24_a_leader_that_reaches_no_majority_answers_only_what_an_owner_knows_to_be_current() {
     // It does not find out that it is alone.
     let timing = Timing { quorum_probe: LIMIT, ..Timing::default() };
     let mut cluster = Cluster::of(3, Settings { timing, ..Settings::default() }).await;
     let session = open(&cluster.keeper(), 1, Duration::from_secs(60)).await.session;
     let (store, grain) = (cluster.state(), player(1));
-    let load = || store.load(&grain, "main", ShardId(0), token(session, 5));
     let write =
         Write { grain: &grain, slot: "main", shard: None, token: token(session, 5), version: Version(0) };
     let table = Part::new(write, Change::Save("t".into())).with_rows(vec![("k".into(), Some("v".into()))]);
-    let table = Commit::new(vec![table]).unwrap();
+    let message = Outgoing { to: grain.clone(), due_ms: 0, body: "m".into() };
+    let table = Commit::new(vec![table.with_sent(vec![message])]).unwrap();
     millet_testkit::until_ok("the level is raised", async || store.commit(table.clone()).await, LIMIT).await;
-    load().await.unwrap();
-    let rows = |known| store.rows(RowRange { known: Some(Version(known)), ..RowRange::all(&grain, "main") });
-    assert_eq!(rows(1).await.unwrap().rows.items, [("k".into(), "v".into())]);
-    let leader = cluster.groups(0).await.groups[1].leader;
-    for n in 0..3 {
-        if cluster.id_of(n) != leader {
-            cluster.kill(n).await;
-        }
+    // Each refusal gets a client of its own, whose query waits behind no other.
+    let (stranger, [loader, early_rows, early_inbox, plain_inbox]) =
+        (cluster.state(), [(); 4].map(|()| cluster.state()));
+    for client in [&store, &loader, &early_rows, &early_inbox, &plain_inbox] {
+        client.load(&grain, "main", ShardId(0), token(session, 5)).await.unwrap();
     }
-    let limit = Duration::from_secs(2);
-    let answers = tokio::join!(tokio::time::timeout(limit, load()), tokio::time::timeout(limit, rows(2)));
-    assert!(!matches!(answers, (Ok(Ok(_)), _) | (_, Ok(Ok(_)))), "{answers:?}");
-    // A new client, whose query waits behind no other.
-    let (store, range) =
-        (cluster.state(), RowRange { known: Some(Version(1)), ..RowRange::all(&grain, "main") });
-    let refused = async || !matches!(tokio::time::timeout(limit, store.rows(range.clone())).await, Ok(Ok(_)));
-    until_async("rows at the stored version are refused too", refused, LIMIT).await;
+    let leader = cluster.groups(0).await.groups[1].leader;
+    let at = (0..3).find(|n| cluster.id_of(*n) == leader).unwrap();
+    for n in (0..3).filter(|n| *n != at) {
+        cluster.kill(n).await;
+    }
+
+    let range = |known| RowRange { known: Some(Version(known)), ..RowRange::all(&grain, "main") };
+    let from = MessageId::default();
+    assert_eq!(store.rows(range(1)).await.unwrap().rows.items, [("k".into(), "v".into())]);
+    assert_eq!(store.own_inbox(&grain, Version(0), from, 9).await.unwrap().items.len(), 1);
+    let of_a_later_leader = StateReadRequest {
+        cluster: cluster.id.clone(),
+        queries: vec![Query::Rows(range(1)).into()],
+        seen_index: Some(1_000_000),
+        forwarded: false,
+    };
+    let mut wire = StateClient::new(dial().channel(&cluster.addrs[at]));
+    let answered = tokio::join!(
+        is_answered(loader.load(&grain, "main", ShardId(0), token(session, 5))),
+        is_answered(early_rows.rows(range(2))),
+        is_answered(early_inbox.own_inbox(&grain, Version(1), from, 9)),
+        is_answered(plain_inbox.inbox(&grain, from, 9)),
+        is_answered(stranger.rows(range(1))),
+        is_answered(wire.read(of_a_later_leader)),
+    );
+    assert_eq!(<[bool; 6]>::from(answered), [false; 6]);
     cluster.end().await;
+}
+
+async fn is_answered<T, E>(request: impl Future<Output = Result<T, E>>) -> bool {
+    matches!(tokio::time::timeout(Duration::from_secs(2), request).await, Ok(Ok(_)))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

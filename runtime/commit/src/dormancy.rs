@@ -13,7 +13,7 @@ use std::{
 
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome};
 
-use crate::{Active, Cause, Finished, Lent, Try, errors::fail, fields::field::Visitor, state::Job};
+use crate::{Active, Cause, Commits, Finished, Lent, Try, errors::fail, fields::field::Visitor, state::Job};
 
 /// How often a dormant activation checks whether it may end.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -28,6 +28,13 @@ impl Drop for InboxUser {
         let waker = state.dormant.as_mut().and_then(|dormant| dormant.waker.take());
         drop(state);
         waker.into_iter().for_each(Waker::wake);
+    }
+}
+
+impl Commits {
+    /// Whether the activation may end without creating its grain.
+    pub fn is_dormant(&self) -> bool {
+        self.state().dormant.is_some()
     }
 }
 
@@ -47,7 +54,7 @@ impl Active {
     ///
     /// Cancel safety: it must run to its end, as a turn does.
     pub async fn run_dormant(&self, decided: &(dyn Fn(&Waker) -> Option<bool> + Sync)) -> bool {
-        if self.state().dormant.is_none() {
+        if !self.commits.is_dormant() {
             return true;
         }
         loop {

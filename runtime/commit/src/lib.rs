@@ -71,7 +71,7 @@ pub use dormancy::InboxUser;
 pub use lent::{Cause, Finished, Lent};
 pub use millet_directory::neighbours::Deaths;
 pub use node::{Node, counters::Counter};
-pub use once::refusal_expiry_ms;
+pub use once::{SLOT as REQUESTS_SLOT, refusal_expiry_ms};
 pub use recording::OperatorWrite;
 pub use rules::retry::Retry;
 pub use state::Commits;

@@ -9,7 +9,7 @@ use std::{
 use crate::fields::{PagedTable, indexed::Claim, moved_rows::MovedRows};
 use millet_core::{
     BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, RequestId, sabotage,
-    store::{MessageId, Outgoing, StoreError, Version},
+    store::{MessageId, Outgoing, StoreError, Version, start::Loaded},
 };
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,8 @@ pub(crate) struct State {
     pub(crate) claims: Vec<Claim>,
     /// `None` until it is opened, and while a `BorrowedGrain` has it.
     pub(crate) requests: Option<Box<Requests>>,
+    /// The header of that table, from the activation's start until its first use.
+    pub(crate) opened_requests: Option<Box<Loaded>>,
     /// Changes with each exclusive turn, while a view is watched.
     pub(crate) turns: Option<watch::Sender<()>>,
     pub(crate) journal: Option<Arc<Journal>>,
@@ -149,6 +151,8 @@ pub(crate) struct Pipeline {
 pub(crate) struct Driver {
     pub(crate) is_running: bool,
     pub(crate) is_woken: bool,
+    /// The next pass may have to find messages whose commits this node has not stored.
+    pub(crate) is_woken_from_afar: bool,
 }
 
 /// What one pass over an inbox leaves to the next.

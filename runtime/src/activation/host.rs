@@ -4,7 +4,7 @@ use std::{
     any::{Any, TypeId},
     collections::{BTreeMap, HashSet},
     sync::{
-        Arc, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -12,6 +12,7 @@ use std::{
 
 use crate::hooks::run::Hooks;
 use crate::metrics::slow::SlowTurns;
+use millet_commit::fields::starting::Plan;
 use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Grant, Key, MethodId, MethodInfo, ShardId};
 use parking_lot::Mutex;
 
@@ -49,6 +50,8 @@ pub(crate) struct Host {
     numbers: AtomicU32,
     has_empty_activate: AtomicBool,
     pub(crate) slots: Mutex<Vec<(String, Arc<Slot>)>>,
+    /// Made by the first grain that loads its states.
+    pub(crate) plan: OnceLock<Option<Plan>>,
     pub(crate) troubles: Mutex<Troubles>,
     pub(crate) troubled: AtomicUsize,
     pub(crate) failures: Mutex<Failures>,
@@ -85,6 +88,7 @@ impl Host {
             numbers: AtomicU32::new(0),
             has_empty_activate: AtomicBool::new(false),
             slots: Mutex::default(),
+            plan: OnceLock::new(),
             troubles: Mutex::default(),
             troubled: AtomicUsize::new(0),
             failures: Mutex::default(),

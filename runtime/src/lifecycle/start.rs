@@ -1,8 +1,13 @@
 //! How an activation starts: claim the lease, create the grain, load its states, run `activate`.
 
-use std::{pin::pin, sync::Arc};
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::Arc,
+};
 
-use millet_core::{BootTime, ErrorKind, GrainId, Grant, Key};
+use millet_commit::fields::starting::EarlyOpen;
+use millet_core::{BootTime, ErrorKind, GrainId, Grant, Key, SessionId};
 use millet_directory::Claim;
 
 use super::image;
@@ -41,6 +46,14 @@ pub(crate) enum Progress {
     Created(Result<Created, String>),
 }
 
+/// What a claim has brought besides the lease.
+#[derive(Default)]
+struct Claimed {
+    /// The grant that a move has replaced.
+    previous: Option<Grant>,
+    early: Option<Box<EarlyOpen>>,
+}
+
 /// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check.
 pub(crate) async fn activate(
     act: &Arc<Activation>,
@@ -48,18 +61,18 @@ pub(crate) async fn activate(
 ) -> Result<(Box<dyn AnyGrain>, BootTime), ErrorKind> {
     let host = &act.host;
     let refuse_order = |why: &ErrorKind| host.orders.refuse(&act.key, why);
-    let (previous, created) = match progress {
+    let (claimed, created) = match progress {
         Progress::Unclaimed(now) => {
-            let previous = claim(act, now).await.inspect_err(refuse_order)?;
+            let claimed = claim(act, now).await.inspect_err(refuse_order)?;
             if act.flags.has(Flag::Commits) {
-                Box::pin(run_dormant(act, previous.is_some())).await?;
+                Box::pin(run_dormant(act, claimed.previous.is_some())).await?;
             }
-            (previous, create_checked(act))
+            (claimed, create_checked(act))
         }
-        Progress::Created(created) => (None, created),
+        Progress::Created(created) => (Claimed::default(), created),
     };
     let Created { grain: mut g, slots } = created.map_err(failed).inspect_err(refuse_order)?;
-    let prepared = Caught(pin!(prepare(act, &mut g, &slots, previous))).await;
+    let prepared = Caught(pin!(prepare(act, &mut g, &slots, claimed))).await;
     let began = match prepared.unwrap_or_else(|panic| Err(failed(panic.in_hook("persist")))) {
         Ok(began) => began,
         Err(kind) => {
@@ -93,14 +106,16 @@ async fn prepare(
     act: &Arc<Activation>,
     g: &mut Box<dyn AnyGrain>,
     slots: &[Arc<Slot>],
-    previous: Option<Grant>,
+    Claimed { previous, mut early }: Claimed,
 ) -> Result<BootTime, ErrorKind> {
-    edit::carry_out(act, &mut **g, slots).await?;
+    if edit::carry_out(act, &mut **g, slots).await? {
+        early = None;
+    }
     if act.host.options.renamed_from.is_some() {
         Box::pin(millet_commit::renamed::require_moved(&**act)).await?;
     }
     if !slots.is_empty() {
-        Box::pin(loading::load(act, &mut **g, slots)).await?;
+        Box::pin(loading::load(act, &mut **g, slots, early)).await?;
     }
     let timers = if act.host.grain.migrates { Box::pin(arrive(act, g, previous)).await? } else { None };
     let began = run_activate(act, &mut **g).await?;
@@ -126,7 +141,7 @@ async fn arrive(
     let (fresh, _) = create(&act.key, &act.host).map_err(failed)?;
     drop_caught(act, std::mem::replace(g, fresh));
     let slots = fields::slots(&mut **g);
-    loading::load(act, &mut **g, &slots).await?;
+    loading::load(act, &mut **g, &slots, None).await?;
     Ok(None)
 }
 
@@ -140,8 +155,20 @@ async fn find_place(host: &Host, room: &Arc<Room>, id: &GrainId) -> Result<Place
     Err(if host.options.has_leases() { host.deps.owners.decline(id).await } else { full })
 }
 
-/// Claims the lease. Returns the grant that a move has replaced.
-async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>, ErrorKind> {
+/// Prepares the opens that go with the request for a lease, and returns their session and activation number. Not where
+/// the states may change before they are loaded, or may not be needed: in a rename, and for work on the inbox.
+fn open_early(act: &Activation, id: &GrainId) -> Option<(SessionId, u32, Box<EarlyOpen>)> {
+    let host = &act.host;
+    let is_plain = host.options.has_leases()
+        && host.options.renamed_from.is_none()
+        && !act.commits().is_some_and(|commits| commits.is_dormant());
+    let plan = host.plan.get()?.as_ref().filter(|_| is_plain)?;
+    let (session, number) = (host.deps.owners.own_session()?.id(), host.next_number()?);
+    Some((session, number, Box::new(plan.open_early(id.clone(), session, number))))
+}
+
+/// Claims the lease.
+async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Claimed, ErrorKind> {
     let host = &act.host;
     let now = now.unwrap_or_else(|| host.deps.clock.boottime());
     let id = act.id();
@@ -149,11 +176,22 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
         Some(room) => Some(Box::pin(find_place(host, room, &id)).await?),
         None => None,
     };
+    let mut early = None;
     let claim = match host.deps.owners.claim_at(&id, now) {
         Some(claim) => claim,
         None => {
             act.note_since(now);
-            match host.deps.owners.claim(&id).await {
+            early = open_early(act, &id);
+            let mut claim = host.deps.owners.claim(&id);
+            let both = poll_fn(|cx| {
+                let claimed = claim.as_mut().poll(cx);
+                if let Some((_, _, opens)) = early.as_mut().filter(|_| claimed.is_pending()) {
+                    // Its answer stays in it until the states are loaded.
+                    let _ = Pin::new(&mut **opens).poll(cx);
+                }
+                claimed
+            });
+            match both.await {
                 Ok(claim) => claim,
                 Err(kind) => {
                     place.into_iter().for_each(|place| host.deps.arrivals.lock().return_place(&id, place));
@@ -162,7 +200,9 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
             }
         }
     };
-    let number = host.next_number().ok_or_else(|| ErrorKind::Unavailable {
+    let early = early.filter(|(session, ..)| *session == claim.session.id() && claim.shard.is_none());
+    let (number, early) = early.map(|(_, number, opens)| (number, opens)).unzip();
+    let number = number.or_else(|| host.next_number()).ok_or_else(|| ErrorKind::Unavailable {
         what: "activation numbers are used up; restart this node".into(),
     })?;
     let Claim { session, grant, shard, previous } = claim;
@@ -176,7 +216,7 @@ async fn claim(act: &Activation, now: Option<BootTime>) -> Result<Option<Grant>,
     if !has_place {
         host.give_place(act);
     }
-    Ok(previous)
+    Ok(Claimed { previous, early })
 }
 
 /// Creates the grain of an activation that has its lease.

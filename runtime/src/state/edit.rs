@@ -30,18 +30,18 @@ use crate::{
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 const IS_TABLE: &str = "a table cannot be set; clear it, or replace it with `milletctl data import`";
 
-/// Carries out a waiting order, before the grain loads its states.
+/// Carries out a waiting order, before the grain loads its states. Returns whether there was one.
 pub(crate) async fn carry_out(
     act: &Arc<Activation>,
     g: &mut dyn AnyGrain,
     slots: &[Arc<Slot>],
-) -> Result<(), ErrorKind> {
-    let Some(Order { task, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
+) -> Result<bool, ErrorKind> {
+    let Some(Order { task, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(false) };
     let write = match task {
         Task::Write(write) => write,
         Task::Job(job) => {
             drop(told);
-            return Box::pin(run(act, job)).await;
+            return Box::pin(run(act, job)).await.map(|()| true);
         }
     };
     let outcome = Box::pin(written(act, g, slots, &write)).await;
@@ -51,7 +51,7 @@ pub(crate) async fn carry_out(
         Ok(_) | Err(_) => None,
     };
     let _gone = told.send(outcome);
-    lost.map_or(Ok(()), |why| Err(ErrorKind::Unavailable { what: why }))
+    lost.map_or(Ok(true), |why| Err(ErrorKind::Unavailable { what: why }))
 }
 
 /// The grain starts afterwards only if a message waits for it: its `activate` might store what the job has removed.

@@ -1,25 +1,32 @@
 //! The requests of the state client: how each is sent, what it weighs, and what its failure means.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use millet_core::{
-    BoxFuture, Key,
-    store::{Commit, Part, StoreError, index::IndexAnswer},
+    BoxFuture, Key, limits,
+    store::{
+        Commit, Part, RowRange, StoreError,
+        index::IndexAnswer,
+        start::{Start, Started},
+    },
 };
 use millet_proto::{
     state::{Done, Found, Op, Query, result_from_wire},
-    wire::{self, state_client::StateClient as Wire},
+    wire,
 };
-use tonic::{Code, Response, Status, transport::Channel};
 
+use super::link::{Link, wire};
 use crate::{
     client::{
-        batch::Request,
-        channels::{Channels, Failure},
+        batch::{BATCH_BYTES, Request},
+        channels::Failure,
+        own::call,
     },
-    raft::MESSAGE_BYTES,
     state::indexes,
 };
 
@@ -28,28 +35,6 @@ use crate::{
 const PART_BYTES: usize = 12 * ITEM_BYTES;
 /// The same for a row or message.
 const ITEM_BYTES: usize = 32;
-
-/// One attempt at the presumed leader. `None`: the cluster does not have the method yet.
-async fn send<T, F: Future<Output = Result<Response<T>, Status>>>(
-    channels: &Channels,
-    limit: Duration,
-    call: impl FnOnce(Wire<Channel>, String) -> F,
-) -> Result<Option<T>, Failure> {
-    let answer = async |to| {
-        let mut client =
-            Wire::new(to).max_encoding_message_size(MESSAGE_BYTES).max_decoding_message_size(MESSAGE_BYTES);
-        match call(client.clone(), channels.cluster.to_string()).await {
-            // A node that is no member gives the same answer, but it also fails an empty batch.
-            Err(status) if status.code() == Code::Unimplemented => {
-                let empty =
-                    wire::StateBatchRequest { cluster: channels.cluster.to_string(), ..Default::default() };
-                Ok(client.batch(empty).await?.map(|_| None))
-            }
-            answer => Ok(answer?.map(Some)),
-        }
-    };
-    channels.ask(limit, answer).await
-}
 
 fn unsupported() -> StoreError {
     let why = "not every metadata member is known to run a build that has commits and tables; upgrade and start them all";
@@ -91,8 +76,8 @@ fn only_reads(op: &Op) -> bool {
     matches!(op, Op::Load { .. }) || matches!(op, Op::Commit(commit) if commit.changes().next().is_none())
 }
 
-/// Operations that are sent together: all commits, or none.
-pub(super) struct Ops(pub Arc<Channels>);
+/// Operations that are sent together.
+pub(super) struct Ops(pub Arc<Link>);
 
 impl Request for Ops {
     type Op = Op;
@@ -111,14 +96,30 @@ impl Request for Ops {
 
     fn attempt(&self, ops: Vec<Op>, limit: Duration) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
         Box::pin(async move {
-            let (count, are_commits) = (ops.len(), matches!(ops.first(), Some(Op::Commit(_))));
-            let ops = ops.into_iter().map(Into::into).collect();
-            let answer = send(&self.0, limit, |mut client, cluster| async move {
+            let commits = Vec::from_iter(ops.iter().map(|op| matches!(op, Op::Commit(_))));
+            let has_commits = commits.contains(&true);
+            let (ops, seen) = (ops.into_iter().map(Into::into).collect(), self.0.seen());
+            let answer = self.0.send(limit, |way, cluster| async move {
                 let request =
                     wire::StateBatchRequest { cluster, ops, knows_full_and_moved: true, forwarded: false };
-                if are_commits { client.commit(request).await } else { client.batch(request).await }
+                if has_commits {
+                    call!(way, wire, state.commit(request))
+                } else {
+                    call!(way, wire, state.batch(request))
+                }
             });
-            let Some(answer) = answer.await? else { return Ok(vec![Err(unsupported()); count]) };
+            let answer = answer.await?;
+            if has_commits {
+                self.0.has_commits.store(answer.is_some(), Ordering::Relaxed);
+            }
+            let Some(answer) = answer else {
+                let beside =
+                    || StoreError::Unavailable("it was batched with a commit, which the members lack".into());
+                let refusal =
+                    |is_commit| Err(if is_commit || !has_commits { unsupported() } else { beside() });
+                return Ok(commits.into_iter().map(refusal).collect());
+            };
+            self.0.note(seen, answer.index);
             let read = |r| result_from_wire(r).unwrap_or_else(|e| Err(StoreError::Unknown(e.to_string())));
             Ok(answer.results.into_iter().map(read).collect())
         })
@@ -143,7 +144,7 @@ impl Request for Ops {
 }
 
 /// Reads that need no token. Those of a batch share one read index.
-pub(super) struct Queries(pub Arc<Channels>);
+pub(super) struct Queries(pub Arc<Link>);
 
 impl Request for Queries {
     type Op = Query;
@@ -159,11 +160,24 @@ impl Request for Queries {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
         Box::pin(async move {
+            let is_known = |query: &Query| {
+                matches!(
+                    query,
+                    Query::Rows(RowRange { known: Some(_), .. }) | Query::Inbox { known: Some(_), .. }
+                )
+            };
+            let seen = self.0.seen();
+            let seen_index = queries.iter().all(is_known).then_some(seen);
             let (count, queries) = (queries.len(), queries.into_iter().map(Into::into).collect());
-            let answer = send(&self.0, limit, |mut client, cluster| async move {
-                client.read(wire::StateReadRequest { cluster, queries, forwarded: false }).await
+            let answer = self.0.send(limit, |way, cluster| async move {
+                call!(
+                    way,
+                    wire,
+                    state.read(wire::StateReadRequest { cluster, queries, seen_index, forwarded: false })
+                )
             });
             let Some(answer) = answer.await? else { return Ok(vec![Err(unsupported()); count]) };
+            self.0.note(seen, answer.index);
             answer
                 .found
                 .into_iter()
@@ -177,8 +191,50 @@ impl Request for Queries {
     }
 }
 
+/// The states of grains that are being activated.
+pub(super) struct Starts(pub Arc<Link>);
+
+impl Request for Starts {
+    type Op = Start;
+    type Answer = Result<Started, StoreError>;
+
+    /// A request is full with as many states as a batch has operations.
+    fn weight(start: &Start) -> usize {
+        start.states.len() * (BATCH_BYTES / limits::BATCH_OPS)
+    }
+
+    fn attempt(
+        &self,
+        starts: Vec<Start>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+        Box::pin(async move {
+            let (count, seen) = (starts.len(), self.0.seen());
+            let starts = starts.into_iter().map(Into::into).collect();
+            let answer = self.0.send(limit, |way, cluster| async move {
+                call!(way, wire, state.start(wire::StateStartRequest { cluster, starts, forwarded: false }))
+            });
+            let Some(answer) = answer.await? else {
+                self.0.note_lack_of_start();
+                return Ok(vec![Ok(Started::default()); count]);
+            };
+            // Without a state, the member has asked no quorum, and its index says nothing.
+            if answer.started.iter().any(|started| !started.states.is_empty()) {
+                self.0.note(seen, answer.index);
+            }
+            let read = |started| Started::try_from(started).map(Ok).map_err(Failure::unreadable);
+            answer.started.into_iter().map(read).collect()
+        })
+    }
+
+    /// An open may be repeated, whatever has become of it.
+    fn given_up(_: &Start, why: Failure) -> Self::Answer {
+        Err(failed_read(why))
+    }
+}
+
 /// Seals: the target, and whether only an empty store is meant. They are rare, so an attempt sends only the first.
-pub(super) struct Seals(pub Arc<Channels>);
+pub(super) struct Seals(pub Arc<Link>);
 
 impl Request for Seals {
     type Op = (String, bool);
@@ -195,8 +251,9 @@ impl Request for Seals {
     ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
         Box::pin(async move {
             let (target, only_if_empty) = seals.swap_remove(0);
-            let answer = send(&self.0, limit, |mut client, cluster| async move {
-                client.seal(wire::StateSealRequest { cluster, target, only_if_empty, forwarded: false }).await
+            let answer = self.0.send(limit, |way, cluster| async move {
+                let request = wire::StateSealRequest { cluster, target, only_if_empty, forwarded: false };
+                call!(way, wire, state.seal(request))
             });
             Ok(vec![answer.await?.map(|answer| answer.target).ok_or_else(unsupported)])
         })
@@ -208,7 +265,7 @@ impl Request for Seals {
 }
 
 /// Requests for indexes, encoded. Those of a batch are sent side by side, so that the leader confirms them together.
-pub(super) struct Indexes(pub Arc<Channels>);
+pub(super) struct Indexes(pub Arc<Link>);
 
 impl Indexes {
     async fn send(
@@ -216,8 +273,8 @@ impl Indexes {
         request: Bytes,
         limit: Duration,
     ) -> Result<Result<IndexAnswer, StoreError>, Failure> {
-        let answer = send(&self.0, limit, |mut client, cluster| async move {
-            client.index(wire::StateIndexRequest { cluster, request, forwarded: false }).await
+        let answer = self.0.send(limit, |way, cluster| async move {
+            call!(way, wire, state.index(wire::StateIndexRequest { cluster, request, forwarded: false }))
         });
         let Some(wire::StateIndexResponse { answer, refusal }) = answer.await? else {
             let why = "the metadata members have no indexes yet; if that lasts, upgrade and start them all";

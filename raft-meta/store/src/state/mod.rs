@@ -281,6 +281,18 @@ impl StateReader {
         query::answer(&*self.rows.engine, &self.changing, queries)
     }
 
+    /// As [`query`](Self::query), if each query names the version that its table or inbox has here.
+    #[doc(hidden)]
+    pub fn query_known(&self, queries: &[Query]) -> io::Result<Option<Vec<Found>>> {
+        let (_whole, engine) = (self.rows.whole()?, &*self.rows.engine);
+        // The engine takes the changes of an entry one by one.
+        let is_known = {
+            let _one_instant = self.changing.read();
+            query::has_known_versions(engine, queries)?
+        };
+        is_known.then(|| query::answer(engine, &self.changing, queries)).transpose()
+    }
+
     /// The registrations of a type's indexes.
     #[doc(hidden)]
     pub fn indexes(&self, ty: &GrainType) -> io::Result<Vec<Registration>> {

@@ -7,7 +7,7 @@ use millet_core::{
     GrainId, GrainType, Key, ShardId,
     limits::{PAGE_BYTES, PAGE_ITEMS, SLOT_BYTES},
     store::{
-        Floors, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, Stored,
+        Floors, INBOX_SLOT, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, Stored,
         index::{EntryPage, EntryRange, MARKS},
         listing::{MARK, OWNED},
     },
@@ -40,6 +40,22 @@ pub(super) fn answer(
         .take_while(|_| reads.scanner.spent_bytes() < BATCH_BYTES)
         .map(|query| reads.answer(query))
         .collect()
+}
+
+/// Whether each query names the version that its table or inbox has here.
+pub(super) fn has_known_versions(engine: &dyn Engine, queries: &[Query]) -> io::Result<bool> {
+    let rows = Rows::new(engine);
+    for query in queries {
+        let (grain, slot, known) = match query {
+            Query::Rows(RowRange { grain, slot, known: Some(known), .. }) => (grain, slot.as_str(), known),
+            Query::Inbox { grain, known: Some(known), .. } => (grain, INBOX_SLOT, known),
+            _ => return Ok(false),
+        };
+        if slot.len() > SLOT_BYTES || rows.head(&rows::head_key(grain, slot))?.version != *known {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// A page of an index, at one instant.
@@ -85,7 +101,7 @@ impl Reads<'_> {
             Query::Scan(scan) if is_too_long(&scan.slot) => Found::Scan(Page::default()),
             Query::Slots { after: Some(slot), .. } if is_too_long(slot) => Found::Slots(Page::default()),
             Query::Rows(range) => Found::Rows(self.table(range)?),
-            Query::Inbox { grain, from, limit } => Found::Inbox(self.inbox(grain, *from, *limit)?),
+            Query::Inbox { grain, from, limit, known: _ } => Found::Inbox(self.inbox(grain, *from, *limit)?),
             Query::Due { now_ms, after, limit } => due::due(&self.scanner, *now_ms, after.as_ref(), *limit)?,
             Query::Parked { after, limit } => due::parked(&self.scanner, after.as_ref(), *limit)?,
             Query::Slots { ty, after } => Found::Slots(self.slots(ty, after.as_deref())?),

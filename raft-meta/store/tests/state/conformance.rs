@@ -145,7 +145,7 @@ impl StateStore for OneReplica {
         limit: usize,
     ) -> BoxFuture<'a, Result<Page<Incoming>, StoreError>> {
         Box::pin(async move {
-            let query = Query::Inbox { grain: grain.clone(), from, limit };
+            let query = Query::Inbox { grain: grain.clone(), from, limit, known: None };
             let Found::Inbox(page) = self.ask(query) else { panic!("another answer") };
             Ok(page)
         })

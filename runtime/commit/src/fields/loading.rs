@@ -8,7 +8,7 @@ use millet_core::{
     BootTime, BoxFuture, ErrorKind, GrainId,
     control::{Point, reached},
     limits,
-    store::{StoreError, Stored, Version},
+    store::{Page, StoreError, Stored, Version, start::Loaded},
 };
 
 use crate::fields::{
@@ -21,8 +21,12 @@ use crate::fields::{
     stored::panic_as_error,
 };
 
-/// Loads every field, given in the order of `slots`. Unless `reopen` is set, a shard's floor guards them, and they are
-/// not opened. Returns whether there are tables, which then need [`load_tables`].
+/// For each of a grain's first fields, the first page of its rows if that has come with its header.
+pub type FirstPages = Vec<Option<Page<(Bytes, Bytes)>>>;
+
+/// Loads every field, given in the order of `slots`. The first ones may have been `brought` already. Unless `reopen` is
+/// set, a shard's floor guards the others, and they are not opened. If there are tables, it returns what [`load_tables`]
+/// then needs.
 ///
 /// # Errors
 /// `Fenced` if the lease has ended, `Unavailable` if the store does not answer in time, `ActivateFailed` if a value is
@@ -31,14 +35,18 @@ pub async fn load(
     owner: &dyn Owner,
     fields: Fields<'_>,
     slots: &[Arc<Slot>],
+    brought: Vec<Loaded>,
     reopen: bool,
     until: BootTime,
-) -> Result<bool, ErrorKind> {
+) -> Result<Option<FirstPages>, ErrorKind> {
     let grain = owner.grain();
-    let stored = match slots {
-        [slot] => vec![load_one(owner, &grain, slot, reopen, until).await?],
-        _ => load_all(owner, &grain, slots, reopen, until).await?,
-    };
+    let (mut stored, pages): (Vec<_>, FirstPages) =
+        brought.into_iter().map(|it| (it.stored, it.rows)).unzip();
+    match slots.get(stored.len()..).unwrap_or_default() {
+        [] => {}
+        [slot] => stored.push(load_one(owner, &grain, slot, reopen, until).await?),
+        rest => stored.extend(load_all(owner, &grain, rest, reopen, until).await?),
+    }
     let (mut stored, mut error, mut has_tables) = (stored.into_iter().zip(slots), None, false);
     fields(&mut |field| {
         has_tables |= field.table().is_some();
@@ -49,17 +57,23 @@ pub async fn load(
             indexes.note_loaded(field, stored.value.is_some());
         }
     });
-    error.map_or(Ok(has_tables), |why| Err(ErrorKind::ActivateFailed { why }))
+    error.map_or(Ok(has_tables.then_some(pages)), |why| Err(ErrorKind::ActivateFailed { why }))
 }
 
 /// Reads the rows of whole tables, and lets paged ones read theirs later. Errors as [`load`].
-pub fn load_tables(owner: Arc<dyn Owner>, fields: Fields<'_>) -> BoxFuture<'_, Result<(), ErrorKind>> {
-    let mut cursors = Vec::new();
+pub fn load_tables(
+    owner: Arc<dyn Owner>,
+    fields: Fields<'_>,
+    pages: FirstPages,
+) -> BoxFuture<'_, Result<(), ErrorKind>> {
+    let (mut cursors, mut pages) = (Vec::new(), pages.into_iter());
     fields(&mut |field| {
+        let first_page = pages.next().flatten();
         let Some(table) = field.table() else { return };
         match &mut table.paging {
             Some(paging) => paging.owner = Some(Arc::downgrade(&owner)),
-            None => cursors.push(Cursor::new(owner.clone(), table, &Span::default(), false)),
+            None => cursors
+                .push(Cursor::new(owner.clone(), table, &Span::default(), false).beginning_with(first_page)),
         }
     });
     Box::pin(async move {
@@ -128,13 +142,16 @@ async fn load_one(
         }
     };
     // Opening again is safe whatever became of a try: the token is the same.
-    retry(owner, until, ask, is_outage).await.map_err(|error| {
-        let why = format!("state {:?}: {error}", slot.name);
-        match error {
-            StoreError::Fenced { .. } | StoreError::SessionEnded(_) => ErrorKind::Fenced,
-            _ if !is_outage(&error) => ErrorKind::ActivateFailed { why },
-            _ if owner.has_ended() => ErrorKind::Fenced,
-            _ => ErrorKind::Unavailable { what: why },
-        }
-    })
+    retry(owner, until, ask, is_outage).await.map_err(|error| failure(owner, slot.name, &error))
+}
+
+/// What it means for an activation that a state was not loaded.
+pub(super) fn failure(owner: &dyn Owner, name: &str, error: &StoreError) -> ErrorKind {
+    let why = format!("state {name:?}: {error}");
+    match error {
+        StoreError::Fenced { .. } | StoreError::SessionEnded(_) => ErrorKind::Fenced,
+        _ if !is_outage(error) => ErrorKind::ActivateFailed { why },
+        _ if owner.has_ended() => ErrorKind::Fenced,
+        _ => ErrorKind::Unavailable { what: why },
+    }
 }

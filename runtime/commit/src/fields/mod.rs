@@ -27,7 +27,7 @@
 //! |---|---|
 //! | `field`, `slots`, `stored`, `versions` | a type-erased field; its name and store; its JSON; upgrades |
 //! | `whole`, `paged`, `paging`, `key` | the two public tables; a paged table's read state; order-preserving keys |
-//! | `owner`, `loading`, `retry` | the activation's lease; the load at its start; the retry loop of requests to a store |
+//! | `owner`, `loading`, `starting`, `retry` | the activation's lease; the load at its start; that load in one request; the retry loop of requests to a store |
 //! | `indexed`, `unique` | the index entries that a change brings along; claims of unique keys |
 //! | `rehearsal` | what a save would lose, for a dry run |
 //! | `moves`, `departures`, `moved_rows`, `pairing`, `drops` | unknown JSON fields of rows that move |
@@ -55,6 +55,7 @@ mod rows;
 mod scanning;
 pub mod slots;
 mod staged_rows;
+pub mod starting;
 pub mod stored;
 #[cfg(test)]
 mod tests;

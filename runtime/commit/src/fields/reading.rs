@@ -46,6 +46,8 @@ pub(crate) struct Cursor {
     version: Version,
     staged_rows: StagedRows,
     range: RowRange,
+    /// The next page, if the store has sent it unasked.
+    brought: Option<Page<(Bytes, Bytes)>>,
     pub(crate) has_more: bool,
 }
 
@@ -55,7 +57,20 @@ impl Cursor {
         let has_more = table.stored_len() > 0 && end.as_ref() != Some(&start);
         let range = RowRange { start, end, is_reverse, ..RowRange::all(&owner.grain(), table.slot.name) };
         let staged_rows = table.paging.as_ref().map(|paging| paging.staged_rows.clone()).unwrap_or_default();
-        Self { owner, slot: table.slot.clone(), version: table.version, staged_rows, range, has_more }
+        Self {
+            owner,
+            slot: table.slot.clone(),
+            version: table.version,
+            staged_rows,
+            range,
+            brought: None,
+            has_more,
+        }
+    }
+
+    /// Takes the first page of a whole table, which must be of the table's version.
+    pub(crate) fn beginning_with(self, brought: Option<Page<(Bytes, Bytes)>>) -> Self {
+        Self { brought, ..self }
     }
 
     /// Up to `limit` further rows. None only at the end.
@@ -87,6 +102,9 @@ impl Cursor {
     /// The store has confirmed `base`, so a replica at that version may answer by itself. If another writer has taken a
     /// staged version, that commit fails, and with it every output that has seen the page (Q1).
     async fn page(&mut self, base: Version) -> Result<Page<(Bytes, Bytes)>, String> {
+        if let Some(page) = self.brought.take() {
+            return Ok(page);
+        }
         self.range.known = Some(base);
         let (owner, name) = (&self.owner, self.slot.name);
         let page = read_page(&**owner, &self.slot, &self.range).await?;

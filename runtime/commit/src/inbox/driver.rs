@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::ErrorKind;
+use millet_core::{ErrorKind, store::Version};
 use parking_lot::Mutex;
 
 use super::{search::Search, work::Work};
@@ -20,12 +20,34 @@ const LINGER: Duration = Duration::from_secs(15);
 impl Active {
     pub(crate) async fn wake(self) -> Result<(), ErrorKind> {
         self.fence_inbox().await?;
-        let earlier =
-            std::mem::replace(&mut self.state().driver, Driver { is_running: true, is_woken: true });
+        self.begin_pass(true);
+        Ok(())
+    }
+
+    /// Wakes it for messages whose commit this node has stored. False if it has not taken its inbox over, or is ending.
+    pub(crate) fn wake_here(&self) -> bool {
+        let is_ready = {
+            let state = self.state();
+            state.inbox_version.is_some() && state.closed.is_none() && state.dormant.is_none()
+        };
+        let is_ready = is_ready && !self.owner().has_ended();
+        if is_ready {
+            self.begin_pass(false);
+        }
+        is_ready
+    }
+
+    fn begin_pass(&self, is_from_afar: bool) {
+        let mut state = self.state();
+        let is_woken_from_afar = is_from_afar || state.driver.is_woken_from_afar;
+        let earlier = std::mem::replace(
+            &mut state.driver,
+            Driver { is_running: true, is_woken: true, is_woken_from_afar },
+        );
+        drop(state);
         if !earlier.is_running {
             self.node().spawner.spawn("inbox", Box::pin(self.clone().drive(self.use_inbox(false))));
         }
-        Ok(())
     }
 
     /// After this, no earlier activation can take a message.
@@ -56,6 +78,14 @@ impl Active {
         driver.is_running
     }
 
+    /// The version of the inbox, if the next pass may read it from a replica that has this version. Not while a
+    /// transaction holds the grain: another node may have stored its commit, and the version here is behind then.
+    fn known_version(&self) -> Option<Version> {
+        let state = &mut *self.state();
+        let is_from_afar = std::mem::take(&mut state.driver.is_woken_from_afar);
+        state.inbox_version.filter(|_| !is_from_afar && state.lock.holders().len() == 0)
+    }
+
     /// Whether the grain could not be activated, because its data has yet to move. Its next pass is then arranged.
     async fn waits_for_rename(&self) -> bool {
         if self.resident.settings().renamed_from.is_none() || self.state().dormant.is_none() {
@@ -77,7 +107,8 @@ impl Active {
         let (progress, now_ms) = (&mut *self.commits.inbox.lock().await, self.node().clock.wall_ms());
         let mut work = Work::begin(self, now_ms);
         progress.slow.iter().for_each(|(id, from)| work.pass.stays(*id, from));
-        let has_more = Search { active: self, work: &mut work, progress, now_ms }.run().await?;
+        let known = self.known_version();
+        let has_more = Search { active: self, work: &mut work, progress, now_ms, known }.run().await?;
         let work = Arc::new(Mutex::new(work));
         let is_cut = self.run_counted(&work, progress).await;
         let (next_ms, has_tried) = {

@@ -9,6 +9,7 @@
 //!
 //! 1. [`Active::send`] adds the message to the shop's turn, whose commit inserts it.
 //! 2. The shop's node wakes the player (`node/waking.rs`). If that wake is lost, a [sweep](crate::sweeps) finds the inbox.
+//!    A player on the same node is woken directly, and reads its inbox without asking a quorum.
 //! 3. `driver.rs` fences earlier readers of the inbox, and starts a *pass*. `search.rs` reads the messages that are due.
 //! 4. `work.rs` picks the next one, by `rules/plan.rs`. After a node has died, `counting.rs` first stores that it is tried.
 //! 5. `batch.rs` runs `deliver`, and stages its changes with the message's removal. Consecutive messages share commits.

@@ -5,7 +5,10 @@
 
 use std::ops::RangeInclusive;
 
-use millet_core::{ErrorKind, limits, store::MessageId};
+use millet_core::{
+    ErrorKind, limits,
+    store::{MessageId, Version},
+};
 
 use super::work::{Entry, UNREADABLE, Work};
 use crate::{
@@ -30,6 +33,8 @@ pub(super) struct Search<'a> {
     pub(super) work: &'a mut Work,
     pub(super) progress: &'a mut InboxProgress,
     pub(super) now_ms: u64,
+    /// The inbox's version, if only this node's own commits have caused the pass.
+    pub(super) known: Option<Version>,
 }
 
 impl Search<'_> {
@@ -108,9 +113,9 @@ impl Search<'_> {
         let (node, grain, limit) =
             (self.active.node(), self.active.owner().grain(), expected.clamp(FEW, limits::PAGE_ITEMS));
         let rest = |page: &_| following(page).filter(|rest| rest.due_ms <= by_ms);
-        let mut page = node.read_inbox(&grain, start, limit).await?;
+        let mut page = node.read_inbox_at(&grain, self.known, start, limit).await?;
         if rest(&page).is_some() && page.items.len() == limit && limit < limits::PAGE_ITEMS {
-            page = node.read_inbox(&grain, start, limits::PAGE_ITEMS).await?;
+            page = node.read_inbox_at(&grain, self.known, start, limits::PAGE_ITEMS).await?;
         }
         let (ids, rest) = (Vec::from_iter(page.items.iter().map(|stored| stored.id)), rest(&page));
         self.work.pass.keep_to(start, &ids, page.has_more);

@@ -2,7 +2,7 @@
 
 use millet_core::{
     ErrorKind, GrainId,
-    store::{Incoming, MessageId, Page},
+    store::{Incoming, MessageId, Page, Version},
 };
 
 use super::Node;
@@ -18,9 +18,26 @@ impl Node {
         from: MessageId,
         limit: usize,
     ) -> Result<Page<Incoming>, ErrorKind> {
+        self.read_inbox_at(grain, None, from, limit).await
+    }
+
+    /// With the version that its owner knows, the page may lack messages that other nodes have stored.
+    pub(crate) async fn read_inbox_at(
+        &self,
+        grain: &GrainId,
+        known: Option<Version>,
+        from: MessageId,
+        limit: usize,
+    ) -> Result<Page<Incoming>, ErrorKind> {
         let unavailable = |what| ErrorKind::Unavailable { what };
         let store = self.store().map_err(unavailable)?;
-        let page = catch_store_panic(async { store.inbox(grain, from, limit).await }).await;
+        let read = async {
+            match store.shortcuts().zip(known) {
+                Some((shortcuts, known)) => shortcuts.own_inbox(grain, known, from, limit).await,
+                None => store.inbox(grain, from, limit).await,
+            }
+        };
+        let page = catch_store_panic(read).await;
         page.map_err(|error| unavailable(format!("the inbox cannot be read: {error}")))
     }
 }

@@ -33,6 +33,5 @@ mod table;
 mod turn;
 
 pub(crate) use forget::without_answers;
-pub(crate) use table::SLOT;
-pub use table::refusal_expiry_ms;
+pub use table::{SLOT, refusal_expiry_ms};
 pub(crate) use turn::OnRefusal;

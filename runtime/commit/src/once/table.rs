@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
-use millet_core::{ErrorKind, limits};
+use millet_core::{ErrorKind, limits, store::start::Loaded};
 
 use crate::{
     Active, Cause,
@@ -20,7 +20,8 @@ use crate::{
     wire::{Returned, decode},
 };
 
-pub(crate) const SLOT: &str = "millet.requests";
+/// The table's name.
+pub const SLOT: &str = "millet.requests";
 /// The cache is small, because retries are rare and come soon.
 const CACHE_BYTES: usize = 4096;
 /// Millet's own rows are below this key. Every new request reads some of them.
@@ -34,6 +35,13 @@ pub fn refusal_expiry_ms(row: &[u8]) -> Option<u64> {
         Returned::Error(_) | Returned::Refusal(_) => true,
     };
     is_refusal.then_some(record.until_ms)
+}
+
+impl Active {
+    /// The activation has opened the table together with its own states, which saves its first request a round.
+    pub fn note_opened_requests(&self, opened: Loaded) {
+        self.state().opened_requests = Some(Box::new(opened));
+    }
 }
 
 impl BorrowedGrain<'_> {
@@ -76,7 +84,9 @@ async fn open(active: &Active) -> Result<Box<Requests>, ErrorKind> {
     let mut table = Box::new(Requests::in_slot(slot.clone()).cache_bytes(CACHE_BYTES));
     let fields = &mut |see: Visitor<'_>| see(table.as_state_or_table());
     let owner: Arc<dyn Owner> = active.resident.clone();
-    loading::load(&*owner, fields, &[slot], true, owner.now().after(limits::DEFAULT_DEADLINE)).await?;
-    loading::load_tables(owner, fields).await?;
+    let opened = Vec::from_iter(active.state().opened_requests.take().map(|loaded| *loaded));
+    let until = owner.now().after(limits::DEFAULT_DEADLINE);
+    let pages = loading::load(&*owner, fields, &[slot], opened, true, until).await?;
+    loading::load_tables(owner, fields, pages.unwrap_or_default()).await?;
     Ok(table)
 }

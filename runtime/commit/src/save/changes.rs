@@ -190,7 +190,11 @@ impl Active {
             node.count(Counter::Taken, commit.parts().iter().map(|part| part.taken().len()).sum());
         }
         if matches!(result, Ok(()) | Err(StoreError::Unknown(_))) {
-            sent().for_each(|sent| node.wake_at(&sent.to, sent.due_ms));
+            let is_woken_here = |sent: &Outgoing| {
+                let receiver = || self.resident.neighbours()?.find(&sent.to);
+                result.is_ok() && sent.due_ms == 0 && receiver().is_some_and(|receiver| receiver.wake_here())
+            };
+            sent().filter(|sent| !is_woken_here(sent)).for_each(|sent| node.wake_at(&sent.to, sent.due_ms));
         }
         result.inspect_err(|error| node.note_refusal(commit, error))
     }

@@ -12,10 +12,11 @@ use millet_core::{
         Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
         StoreError, Stored, Token, Version, Write,
         index::{IndexAnswer, IndexRequest},
+        start::Shortcuts,
     },
 };
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
-use millet_raft_meta::client::{ClientOptions, KeeperClient, MetaClient, StateClient};
+use millet_raft_meta::client::{ClientOptions, KeeperClient, MetaClient, OwnMember, StateClient};
 
 /// The clients of a cluster whose id a fresh node learns only when the cluster is made. Until then
 /// everything is `Unavailable`.
@@ -25,7 +26,12 @@ pub struct Clients(OnceLock<(MetaClient, StateClient)>);
 impl Clients {
     /// The cluster is known. The first call counts.
     pub fn join(&self, options: &ClientOptions) {
-        self.0.get_or_init(|| (MetaClient::new(options), StateClient::new(options)));
+        self.join_beside(options, None);
+    }
+
+    /// The same, for a node that may be a member.
+    pub(crate) fn join_beside(&self, options: &ClientOptions, own: Option<Arc<OwnMember>>) {
+        self.0.get_or_init(|| (MetaClient::beside(options, own.clone()), StateClient::beside(options, own)));
     }
 
     /// How long the requests to each of the two groups have taken.
@@ -224,6 +230,10 @@ impl StateStore for ClusterStore {
 
     fn index(&self, request: IndexRequest) -> BoxFuture<'_, Result<IndexAnswer, StoreError>> {
         Box::pin(async move { self.0.state()?.index(request).await })
+    }
+
+    fn shortcuts(&self) -> Option<&dyn Shortcuts> {
+        self.0.state().ok()?.shortcuts()
     }
 }
 

@@ -23,6 +23,10 @@ macro_rules! forward_reads {
         fn basis(&self, write: Write<'_>) -> u64 {
             self.$field.basis(write)
         }
+        /// They would bypass the floors.
+        fn shortcuts(&self) -> Option<&dyn millet_core::store::start::Shortcuts> {
+            None
+        }
         forward_reads!($field.look<'a>(grain: &'a GrainId, slot: &'a str) -> Stored);
         forward_reads!($field.rows<'a>(range: RowRange) -> RowPage);
         forward_reads!($field.inbox<'a>(grain: &'a GrainId, from: MessageId, limit: usize) -> Page<Incoming>);

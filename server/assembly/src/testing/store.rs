@@ -231,6 +231,11 @@ impl StateStore for NodeStore {
         self.faults.store.has_tables()
     }
 
+    /// They would bypass the test's faults.
+    fn shortcuts(&self) -> Option<&dyn millet_core::store::start::Shortcuts> {
+        None
+    }
+
     untrapped!(open<'a>(grain: &'a GrainId, slot: &'a str, token: Token) -> Stored, loads grain slot);
     untrapped!(load<'a>(grain: &'a GrainId, slot: &'a str, shard: ShardId, token: Token) -> Stored, loads grain slot);
     untrapped!(open_shard<'a>(ty: &'a GrainType, shard: ShardId, grant: Grant, session: SessionId) -> ());

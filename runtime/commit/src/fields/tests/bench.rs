@@ -113,8 +113,9 @@ impl Bench {
     }
 
     async fn activate(self: &Arc<Self>, fields: Fields<'_>) -> Result<(), ErrorKind> {
-        assert!(loading::load(&**self, fields, &[self.slot()], false, BootTime::NEVER).await?);
-        loading::load_tables(self.clone(), fields).await
+        let pages =
+            loading::load(&**self, fields, &[self.slot()], Vec::new(), false, BootTime::NEVER).await?;
+        loading::load_tables(self.clone(), fields, pages.expect("it is a table")).await
     }
 
     fn scripted<'a, T: 'a>(&self, call: Answer<'a, T>) -> Answer<'a, T> {

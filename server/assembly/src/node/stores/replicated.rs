@@ -119,6 +119,7 @@ impl Replicated {
         let (member, alone, name) = (self.member.clone(), config.is_alone(), config.cluster.id.clone());
         let (links, known) = (self.links.clone(), self.cluster.clone());
         Box::pin(async move {
+            let own = member.as_ref().map(|member| Arc::new(member.as_own()));
             let cluster = match member {
                 Some(member) => {
                     if alone && member.membership().is_none() {
@@ -129,7 +130,7 @@ impl Replicated {
                 None => ask_cluster(&world, &members, &name).await?,
             };
             let options = options(&world, cluster.clone(), members);
-            clients.join(&options);
+            clients.join_beside(&options, own);
             known.get_or_init(|| cluster.clone());
             let link: MakeLink = Box::new(move || {
                 let client = KeeperClient::new(&options.cluster, &options.members, options.dial);
