@@ -8,6 +8,7 @@ use millet_core::{
 };
 use millet_postgres::{Deps, Error, Settings, check, drop_schema};
 use millet_test_postgres::{PASSWORD, Server};
+use millet_testkit::until_async;
 
 use crate::rig::*;
 
@@ -178,7 +179,12 @@ async fn p5_a_second_cluster_is_refused_until_it_adopts_on_any_server() {
     for _ in 0..2 {
         second.adopt("one").await.unwrap();
     }
-    refused(commit(&first, part(1, 95, 1, "late")).await, "belongs to the cluster two");
+    // The store's own refresh may have given up its link just now. That refusal does not name the cluster yet.
+    let is_named = async || {
+        let refusal = commit(&first, part(1, 95, 1, "late")).await.expect_err("P5 is broken");
+        refusal.to_string().contains("belongs to the cluster two")
+    };
+    until_async("the refusal names the new owner", is_named, PATIENCE).await;
     assert_eq!(*first.resets().borrow(), 1);
     // Its grants and sessions begin again.
     open_shard(&second, 2).await.unwrap();
