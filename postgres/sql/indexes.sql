@@ -107,7 +107,7 @@ end $$;
 -- Changes the entries of the parts that `_is_stored`. Their heads are locked. A part's rows are in the order of their keys.
 create or replace function @.follow_indexes(
     _types text[], _slots text[], _keys bytea[], _hashes bigint[], _is_stored boolean[], _values bytea[],
-    _row_parts int[], _row_keys bytea[], _row_values bytea[], _at_once boolean
+    _row_parts int[], _row_keys bytea[], _row_values bytea[], _at_once boolean, _kept bigint[] default '{}'
 ) returns void language plpgsql as $$
 declare
     marked constant bytea := '\x0001010000'; voided constant bytea := '\x0001020000';
@@ -117,7 +117,7 @@ declare
     hashes bigint[] := '{}'; of_ids bigint[] := '{}'; owners bytea[] := '{}'; listings bytea[] := '{}'; s int := 0;
 begin
     select array_agg(id), array_agg(type), array_agg(slot) into ids, types, slots from @.indexes
-        where type = any (_types) and phase < 2;
+        where type = any (_types) and phase < 2 and id <> all (_kept);
     if ids is null then return; end if;
     for p in 1 .. cardinality(_types) loop
         first_row := last_row + 1;

@@ -85,10 +85,7 @@ impl Link {
     /// Stores a commit: by the fast path if it fits, or else by the general one.
     pub(crate) async fn commit(&self, commit: Commit) -> Result<(), StoreError> {
         self.check_bases(&commit)?;
-        if !self.pool.facts.is_spread
-            && let Some(save) = Save::of(&commit)
-            && self.saves.submit(save).await?
-        {
+        if !self.pool.facts.is_spread && self.saves.submit(Save(commit.clone())).await? {
             return Ok(());
         }
         self.commits.submit(commit).await

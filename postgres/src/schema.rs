@@ -58,7 +58,7 @@ const LIFT: &str = concat!(
 );
 
 /// Only a schema that this build has made or lifted has it.
-pub(crate) const NEWEST_ROUTINE: &str = "save_listed";
+pub(crate) const NEWEST_ROUTINE: &str = "hold_heads";
 
 /// Logs in to the primary, and checks the schema or the right to make it. It writes nothing.
 ///

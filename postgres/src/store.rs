@@ -13,6 +13,7 @@ use millet_core::{
         Change, Commit, Incoming, MessageId, MovePhase, MoveSource, Page, Part, RowPage, RowRange, Scan,
         Scanned, StateStore, StoreError, Stored, Token, Version, Write,
         index::{IndexAnswer, IndexRequest},
+        listing::Brought,
     },
 };
 
@@ -212,16 +213,23 @@ impl PostgresStore {
         ))
     }
 
-    async fn write(&self, write: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
-        let value = &value;
+    async fn write(
+        &self,
+        write: Write<'_>,
+        value: Option<Bytes>,
+        entries: Option<Brought>,
+    ) -> Result<Version, StoreError> {
+        let (value, entries) = (&value, &entries);
         let answer = self.route(
             Requester::Activation(&write.grain.ty, write.token),
-            |source| match value {
-                Some(value) => source.save(write, value.clone()),
-                None => source.clear(write),
+            |source| match (value.clone(), entries.clone()) {
+                (Some(value), Some(entries)) => source.save_listed(write, value, entries),
+                (Some(value), None) => source.save(write, value),
+                (None, _) => source.clear(write),
             },
             |link| async move {
                 let part = Part::new(write, value.clone().map_or(Change::Clear, Change::Save));
+                let part = part.with_rows(Vec::from_iter(entries.clone().map(Brought::into_row)));
                 commit(link, Commit::new(vec![part])?).await.map(|()| write.version.next())
             },
         );
@@ -262,11 +270,15 @@ impl StateStore for PostgresStore {
     }
 
     fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> Answer<'a, Version> {
-        Box::pin(self.write(write, Some(value)))
+        Box::pin(self.write(write, Some(value), None))
+    }
+
+    fn save_listed<'a>(&'a self, write: Write<'a>, value: Bytes, entries: Brought) -> Answer<'a, Version> {
+        Box::pin(self.write(write, Some(value), Some(entries)))
     }
 
     fn clear<'a>(&'a self, write: Write<'a>) -> Answer<'a, Version> {
-        Box::pin(self.write(write, None))
+        Box::pin(self.write(write, None, None))
     }
 
     fn commit(&self, all: Commit) -> Answer<'_, ()> {

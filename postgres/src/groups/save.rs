@@ -1,13 +1,13 @@
 //! The optimistic fast path of a commit, through the procedures `save_all`, `save_listed` and `save_with_items`.
 //!
-//! They update the existing rows of a whole group with set-based SQL, and store all or nothing. If a commit does not
+//! They write a whole group with set-based SQL, and store all or nothing. If a commit does not
 //! fit, the group is sent again without it. `link` passes that commit to the general path (`commit`) for its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::{
     sabotage,
-    store::{Budget, Change, Commit, Outgoing, Part, TableHeader, Version, listing},
+    store::{Budget, Change, Commit, Outgoing, Part, TableHeader, listing},
 };
 
 use super::{
@@ -25,21 +25,13 @@ use crate::{
 /// The most attempts for a group. Each leaves out the commits that have stopped an earlier one.
 const TRIES: usize = 2;
 
-/// A commit whose states probably have their rows in the table `heads` already.
-pub(crate) struct Save(Commit);
+/// A commit that tries the fast path.
+pub(crate) struct Save(pub(crate) Commit);
 
 /// The parts of a group in the order of their locks, and the index of each one's commit.
 struct Parts<'a> {
     all: Vec<&'a Part>,
     commits: Vec<usize>,
-}
-
-impl Save {
-    /// `None` for the first change of a sharded grain's state, which was loaded and so has no head.
-    pub(crate) fn of(commit: &Commit) -> Option<Self> {
-        let is_first = |part: &Part| part.write().version == Version(0) && part.write().shard.is_some();
-        (!commit.changes().any(is_first)).then(|| Self(commit.clone()))
-    }
 }
 
 impl Operation for Save {
@@ -80,16 +72,19 @@ async fn try_all(pool: &Pool, group: &[Option<&Commit>]) -> Result<BTreeSet<usiz
         &each(&parts.all, |part| part.value().map(|value| &value[..])),
     ];
     let heads = [&columns.tokens()[..], &columns.states(), &changes].concat();
-    let ((row_parts, rows), (taken_parts, taken)) = (parts.items(Part::rows), parts.items(Part::taken));
-    let (sent_parts, sent, rooms) = parts.messages(group);
+    let ((taken_parts, taken), (sent_parts, sent, rooms)) = (parts.items(Part::taken), parts.messages(group));
+    let has_rows = parts.all.iter().any(|part| !part.rows().is_empty());
+    let has_items =
+        !taken.is_empty() || !sent.is_empty() || parts.all.iter().any(|part| !part.table_rows().is_empty());
+    let kept = if has_rows && !has_items { parts.kept_indexes() } else { Vec::new() };
+    let is_covered = |part| kept_by(part).next().is_some() && kept_by(part).all(|id| kept.contains(&id));
+    let (row_parts, rows) = parts.items(|part| if is_covered(part) { &[] } else { part.rows() });
     let row_columns: [&dyn Argument; _] =
         [&row_parts, &each(&rows, |(key, _)| &key[..]), &each(&rows, |(_, value)| value.as_deref())];
-    let has_messages = !taken.is_empty() || !sent.is_empty();
-    let row = if rows.is_empty() && !has_messages {
+    let row = if !has_rows && !has_items {
         pool.call("call @.save_all(..)", &heads).await?
-    } else if rows.iter().all(|(key, _)| listing::is_reserved(key)) && !has_messages {
-        pool.call("call @.save_listed(..)", &[&heads[..], &row_columns, &[&parts.kept_indexes()]].concat())
-            .await?
+    } else if !has_items {
+        pool.call("call @.save_listed(..)", &[&heads[..], &row_columns, &[&kept]].concat()).await?
     } else {
         let items: [&dyn Argument; _] = [
             &taken_parts,
@@ -111,9 +106,9 @@ async fn try_all(pool: &Pool, group: &[Option<&Commit>]) -> Result<BTreeSet<usiz
 
 /// The indexes in which the save of a plain state keeps its entries.
 fn kept_by(part: &Part) -> impl Iterator<Item = i64> {
-    let is_plain = part.value().is_some_and(|value| TableHeader::decode(value).is_none());
+    let is_plain = || part.value().is_some_and(|value| TableHeader::decode(value).is_none());
     let ids = match part.rows() {
-        [(key, Some(ids))] if is_plain && key == listing::SAME => &ids[..],
+        [(key, Some(ids))] if key == listing::SAME && is_plain() => &ids[..],
         _ => &[],
     };
     ids.as_chunks().0.iter().copied().map(i64::from_be_bytes)
@@ -131,7 +126,7 @@ impl<'a> Parts<'a> {
     }
 
     /// The items of one kind, and the position of each one's part.
-    fn items<T: 'a>(&self, of: fn(&'a Part) -> &'a [T]) -> (Vec<i32>, Vec<&'a T>) {
+    fn items<T: 'a>(&self, of: impl Fn(&'a Part) -> &'a [T]) -> (Vec<i32>, Vec<&'a T>) {
         (1..)
             .zip(&self.all)
             .flat_map(|(position, part)| of(part).iter().map(move |item| (position, item)))

@@ -27,25 +27,34 @@ pub fn hold(server: &Server, query: &str) -> Process {
 pub fn before_save(server: &Server, body: &str) {
     server.sql(&format!(
         "create function hook() returns trigger language plpgsql set lock_timeout = 0 as $$ begin {body}; return new; end $$;
-         create trigger hook before update of value on millet.heads for each row execute function hook()"
+         create trigger hook before insert or update of value on millet.heads for each row execute function hook()"
     ));
 }
 
 /// Shows G1a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn p1_a_new_owner_waits_for_a_commit_that_has_passed_the_floor() {
-    // A state with a value takes the short path, and a new one the general path.
-    race_for_the_floor(1, 0).await;
-    race_for_the_floor(0, 1).await;
+    race_for_the_floor((1, 0), false).await;
+    race_for_the_floor((0, 1), false).await;
+    race_for_the_floor((0, 0), true).await;
+}
+
+/// From now on, no first change fits the short path.
+fn force_general_path(server: &Server) {
+    server.admin("update pg_proc set prosrc = 'begin return ''{}''; end' where proname = 'hold_heads'");
 }
 
 /// Two commits, on top of these versions: one has passed the floor when it is raised, and one comes behind that.
-async fn race_for_the_floor(passed_version: u64, behind_version: u64) {
+async fn race_for_the_floor((passed_version, behind_version): (u64, u64), is_general: bool) {
     let Some(server) = Server::start_with(&["default_transaction_isolation='repeatable read'"]) else {
         return;
     };
     let (old, new) = (store(&server.url()), store(&server.url()));
-    commit(&old, part(if passed_version == 1 { 1 } else { 2 }, 5, 0, "first")).await.expect("free");
+    let stored_key = if passed_version == 1 { 1 } else { 3 - behind_version };
+    commit(&old, part(stored_key, 5, 0, "first")).await.expect("free");
+    if is_general {
+        force_general_path(&server);
+    }
     new.connect().await.expect("it connects");
     before_save(&server, "perform pg_advisory_xact_lock(7)");
     let waiting = || server.sql("select count(*) from pg_locks where not granted");
@@ -93,6 +102,7 @@ async fn p2_a_node_that_neither_ends_its_request_nor_reads_the_answer_holds_no_l
     // One statement returns two of them.
     let values = join_all((1..=3).map(|key| value(&other, key))).await;
     assert!(values.iter().all(|value| value.len() == limits::STATE_BYTES));
+    force_general_path(&server);
 
     for (procedure, owner) in [("read_states", 5), ("save_all", 7), ("commit_all", 9)] {
         let (tap, deps) = Tap::new(procedure, SYNC_BYTES);
@@ -114,6 +124,61 @@ async fn p2_a_node_that_neither_ends_its_request_nor_reads_the_answer_holds_no_l
         tap.pass(1);
         assert_eq!(request.await.unwrap(), Ok(()));
     }
+}
+
+#[tokio::test]
+async fn p4_first_changes_and_their_checks_take_the_short_path() {
+    let Some(server) = Server::start() else { return };
+    let store = store(&server.url());
+    commit(&store, part(0, 5, 0, "read")).await.unwrap();
+    server.sql("drop procedure millet.commit_all");
+    let before = store.stats().statements;
+    let all = (1..40).map(|key| {
+        let checks = [part(0, 5, 1, ""), part(99, 5, 0, "")].map(|part| part.to_check());
+        store.commit(Commit::new([&[part(key, 5, 0, "new")], &checks[..]].concat()).unwrap())
+    });
+    assert_eq!(join_all(all).await, vec![Ok(()); 39]);
+    assert!(store.stats().statements - before < 5, "{before}, then {:?}", store.stats());
+    assert_eq!([value(&store, 0).await, value(&store, 39).await], ["read", "new"]);
+    assert_eq!(
+        store.scan(Scan::all(&ty(), "wallet")).await.unwrap().items.len(),
+        40,
+        "a check stores nothing"
+    );
+}
+
+#[tokio::test]
+async fn p4_a_group_stores_no_first_change_and_no_check_that_would_fail_alone() {
+    let Some(server) = Server::start() else { return };
+    let store = store(&server.url());
+    for key in 0..3 {
+        commit(&store, part(key, 6, 0, "old")).await.unwrap();
+    }
+    let check = |key, owner, version| part(key, owner, version, "").to_check();
+    let stored_count = async |group: Vec<Vec<_>>| {
+        let answers =
+            join_all(group.into_iter().map(|parts| store.commit(Commit::new(parts).unwrap()))).await;
+        answers.iter().flatten().count()
+    };
+    assert_eq!(stored_count(vec![vec![part(10, 6, 0, "a")], vec![part(10, 7, 0, "b")]]).await, 1);
+    let skew = [(1, 2), (2, 1)].map(|(changed, read)| {
+        vec![part(changed, 6, 1, "new"), check(read, 6, 1), part(30 + read, 6, 0, "first")]
+    });
+    assert_eq!(stored_count(skew.into()).await, 1);
+    open_shard(&store, 5).await.unwrap();
+    let unfit = [
+        part(0, 6, 0, "not the first"),
+        part(11, 6, 1, "no head"),
+        part(12, 4, 0, "below the shard's floor"),
+        check(0, 5, 1),
+        check(0, 6, 0),
+        check(13, 6, 1),
+        check(14, 4, 0),
+    ];
+    for unfit in unfit {
+        assert_eq!(stored_count(vec![vec![unfit.clone(), part(20, 6, 0, "beside")]]).await, 0, "{unfit:?}");
+    }
+    assert_eq!(value(&store, 20).await, "");
 }
 
 #[tokio::test]

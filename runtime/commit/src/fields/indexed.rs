@@ -113,6 +113,8 @@ struct Rare {
     stored: Record,
     /// Of the value that was encoded last, which may never be stored.
     encoded: Record,
+    /// That record equals the stored one, so `encoded` has no bytes.
+    is_same: bool,
 }
 
 #[derive(Clone, Default)]
@@ -249,13 +251,14 @@ impl Indexes {
     ) -> Result<Option<Bytes>, String> {
         let Ok(value) = panic_as_error(|| (self.decode)(slot, row, json)) else { return Ok(None) };
         check_row_key(slot, row)?;
-        panic_as_error(|| self.record(&*value)).map(Some)
+        panic_as_error(|| self.record(&*value)).map(|record| Some(record.into()))
     }
 
     /// A field has been loaded, with a value or without.
     pub(crate) fn note_loaded(&self, field: &mut dyn Field, has_value: bool) {
         if let Some((value, remembered)) = (self.open)(field) {
-            let bytes = has_value.then(|| panic_as_error(|| self.record(value)).ok()).flatten();
+            let bytes =
+                has_value.then(|| panic_as_error(|| self.record(value)).ok()).flatten().map(Bytes::from);
             remembered.0.get_or_insert_default().stored = Record { bytes, is_told: true };
         }
     }
@@ -263,7 +266,9 @@ impl Indexes {
     /// What was encoded last of a field is stored, or staged.
     pub(crate) fn note_saved(&self, field: &mut dyn Field) {
         if let Some(rare) = (self.open)(field).and_then(|(_, remembered)| remembered.0.as_mut()) {
-            rare.stored = std::mem::take(&mut rare.encoded);
+            let Record { bytes, is_told } = std::mem::take(&mut rare.encoded);
+            let bytes = if std::mem::take(&mut rare.is_same) { rare.stored.bytes.take() } else { bytes };
+            rare.stored = Record { bytes, is_told };
         }
     }
 
@@ -297,21 +302,22 @@ impl Indexes {
         let rare = remembered.0.get_or_insert_default();
         let (same_key, record_key) = (Bytes::from_static(SAME), Bytes::from_static(RECORD));
         if *change == Change::Clear {
-            rare.encoded = Record::default();
+            (rare.encoded, rare.is_same) = Default::default();
             // They replace those of an earlier turn in the same commit.
             return Ok(vec![(same_key, None), (record_key, None)]);
         }
         let record = self.record(value)?;
-        let is_same = rare.stored.bytes.as_ref() == Some(&record);
-        if !is_same {
-            self.check_claims(iter::once(&record), || Vec::from_iter(rare.stored.bytes.clone()), claims)?;
+        rare.is_same = rare.stored.bytes.as_deref() == Some(&record[..]);
+        rare.encoded = Record { bytes: None, is_told };
+        if rare.is_same && rare.stored.is_told && !version.0.is_multiple_of(FULL_PERIOD) {
+            return Ok(vec![(same_key, Some(Bytes::copy_from_slice(&self.ids)))]);
         }
-        let row = match is_same && rare.stored.is_told && !version.0.is_multiple_of(FULL_PERIOD) {
-            true => (same_key, Some(Bytes::copy_from_slice(&self.ids))),
-            false => (record_key, Some(record.clone())),
-        };
-        rare.encoded = Record { bytes: Some(record), is_told };
-        Ok(vec![row])
+        let record = Bytes::from(record);
+        if !rare.is_same {
+            self.check_claims(iter::once(&record), || Vec::from_iter(rare.stored.bytes.clone()), claims)?;
+            rare.encoded.bytes = Some(record.clone());
+        }
+        Ok(vec![(record_key, Some(record))])
     }
 
     fn of_table(&self, table: &Rows, rows: &[RowChange], claims: &[Claim]) -> Result<Vec<RowChange>, String> {
@@ -323,18 +329,18 @@ impl Indexes {
         let mut brought = Vec::new();
         for (key, pair) in rows.iter().filter_map(|(key, _)| Some((key, table.get(key)?))) {
             check_row_key(&table.slot, key)?;
-            brought.push((record_key(key), Some(self.record(pair)?)));
+            brought.push((record_key(key), Some(self.record(pair)?.into())));
         }
         self.check_claims(brought.iter().filter_map(|(_, record)| record.as_ref()), before, claims)?;
         Ok(brought)
     }
 
-    fn record(&self, value: &dyn Any) -> Result<Bytes, String> {
+    fn record(&self, value: &dyn Any) -> Result<Vec<u8>, String> {
         let mut record = Vec::with_capacity(64);
         for index in &self.all {
             listing::push_listing(&mut record, index.id, |listing| index.list(value, listing))?;
         }
-        Ok(record.into())
+        Ok(record)
     }
 
     /// Refuses a unique key in the new `records` that none had `before`, unless the transaction has claimed it (K4).
