@@ -39,7 +39,8 @@ const REQUESTS_KEPT: Duration = Duration::from_secs(10 * 60);
 pub struct Chat {
     #[state("conversations")]
     conversations: Table<String, Progress>,
-    #[state("muted")]
+    /// No transaction reads it, so none needs to check it.
+    #[state("muted", unchecked)]
     muted: Table<String, ()>,
     #[state("own", never_restored)]
     own: Persistent<Own>,

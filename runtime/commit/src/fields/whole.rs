@@ -42,6 +42,14 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
         self
     }
 
+    /// See `Slot::make_unchecked`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unchecked(self) -> Self {
+        self.rows.slot.make_unchecked();
+        self
+    }
+
     /// As `Persistent::upgrade`, for its values. Each row has its own version, and keeps it until a turn touches it.
     #[must_use]
     #[track_caller]
