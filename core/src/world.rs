@@ -1,7 +1,7 @@
 //! The outside world behind traits, so that production and the simulator run the same assembly:
 //! disk, entropy, threads, task spawner. (The network seam is `server`'s; it needs an async runtime.)
 
-use std::{io, path::Path, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use crate::{BoxFuture, text};
 
@@ -101,6 +101,20 @@ pub trait Disk: Send + Sync + 'static {
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
         None
     }
+    /// Takes over the note in this file. `None` if it is in use, or this disk cannot prove that a process has died.
+    #[doc(hidden)]
+    fn crash_note(&self, _path: &Path) -> Option<Arc<dyn CrashNote>> {
+        None
+    }
+}
+
+/// A line that a process leaves for the next one, in case it dies. Dropping this withdraws the line.
+#[doc(hidden)]
+pub trait CrashNote: Send + Sync {
+    /// The line of the last process, if that is proven dead (R18).
+    fn left(&self) -> Option<&str>;
+    /// Replaces this process's line, which has at most 100 bytes.
+    fn replace(&self, line: &str) -> io::Result<()>;
 }
 
 /// One open file. Positions are absolute; nothing is appended implicitly.

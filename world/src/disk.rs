@@ -127,6 +127,14 @@ impl Disk for RealDisk {
         (&lock.0).write_all(format!("{}\n", std::process::id()).as_bytes())?;
         Ok(Box::new(lock))
     }
+
+    #[cfg(target_os = "linux")]
+    fn crash_note(&self, path: &Path) -> Option<std::sync::Arc<dyn millet_core::world::CrashNote>> {
+        let opened = super::crash_note::LockedNote::open(path);
+        let note =
+            opened.inspect_err(|error| tracing::info!(?path, %error, "a restart will wait for the TTL"));
+        Some(std::sync::Arc::new(note.ok()?))
+    }
 }
 
 /// Syncs every file and folder below `dir`, one by one (R19).

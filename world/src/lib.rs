@@ -11,6 +11,8 @@ mod clock;
 pub mod config;
 #[doc(hidden)]
 mod counted;
+#[cfg(target_os = "linux")]
+mod crash_note;
 pub mod dial;
 pub mod disk;
 mod fatal;

@@ -1,10 +1,10 @@
-//! Rule R18 on real processes: a launcher ends the session of a node that is proven dead, at once, and of no
-//! other. The sessions here live far longer than a test, so that an end is a close and no expiry.
+//! Rule R18 on real processes: a launcher or a restart ends the session of a node that is proven dead, at once, and of
+//! no other. The sessions here live far longer than a test, so that an end is a close and no expiry.
 
 use std::time::{Duration, Instant};
 
 use crate::launched::{BUSY, Killed, Process, Stage, kill, words};
-use crate::nodes::{CALL, LIMIT, ledger};
+use crate::nodes::{self, CALL, LIMIT, ledger};
 use millet::client::Client;
 use millet_testkit::{skip_unprivileged, until, until_some};
 use rustix::process::Signal;
@@ -36,6 +36,28 @@ async fn r18_the_session_of_a_node_that_is_killed_is_closed_at_once() {
     println!("from kill -9 to the grain's answer elsewhere: {:?}", died.elapsed());
     assert_eq!(stage.launcher.code(), 137);
     stage.launcher.until("its session is closed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r18_a_lone_node_that_starts_again_closes_the_session_of_its_crash() {
+    let (_one, dir) = (BUSY.lock().await, tempfile::tempdir().unwrap());
+    let layout = nodes::layout(dir.path(), 1);
+    let flags =
+        [words(&["node", "--ttl-ms", &LONG_TTL_MS.to_string()]), layout.flags(0, &layout.peers)].concat();
+    let client = Client::connect([&layout.apis[0]]).unwrap();
+    for life in 1..=3 {
+        let mut node = Process::start(env!("CARGO_BIN_EXE_realm"), &flags);
+        if life > 1 {
+            node.until("its session is closed");
+        }
+        until_some("the hero answers", async || deed(&client, life).await, LIMIT).await;
+        assert_eq!(ledger(&client, HERO).await, Some(Vec::from_iter(1..=life)));
+        let session = node.number_after(r#""ready","session":"#);
+        let note = || std::fs::read_to_string(layout.dir(0).join("session")).unwrap();
+        until("the session is noted", || note().trim_end().ends_with(&format!(" {session}")), LIMIT);
+        kill(node.pid(), Signal::KILL);
+        until("the node has ended", || node.has_ended(), LIMIT);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -42,7 +42,7 @@ impl Clients {
             .flat_map(|(meta, state)| [("meta", meta.latency()), ("state", state.latency())])
     }
 
-    fn meta(&self) -> Result<&MetaClient, MetaError> {
+    pub(crate) fn meta(&self) -> Result<&MetaClient, MetaError> {
         let unknown = || MetaError::Unavailable(NO_CLUSTER.to_owned());
         self.0.get().map(|(meta, _)| meta).ok_or_else(unknown)
     }

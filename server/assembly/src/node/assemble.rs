@@ -104,13 +104,15 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     let (settings_files, settings) = reload::start(&assembly, turn_limit);
     polled.extend(settings_files);
     #[cfg(feature = "cluster")]
-    let network = super::network::Network::of(&assembly);
+    let (network, restart) = (super::network::Network::of(&assembly), super::restart::Restart::of(&assembly));
     security.keep_up(&world, stop.clone());
     parts.start_store_tasks(&world, &stores, &stop);
 
     let finish = Finish {
         #[cfg(feature = "cluster")]
         network,
+        #[cfg(feature = "cluster")]
+        restart,
         check,
         stop: stop.clone(),
         world: world.clone(),
@@ -276,6 +278,8 @@ struct Finish {
     database: Option<Postgres>,
     #[cfg(feature = "cluster")]
     network: Option<super::network::Network>,
+    #[cfg(feature = "cluster")]
+    restart: Option<super::restart::Restart>,
 }
 
 impl Finish {
@@ -305,7 +309,11 @@ impl Finish {
         let own = &self.info.peer_addr;
         let reports =
             self.launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.security));
-        let begins = move |session: &SessionLease| reports.iter().for_each(|r| r.begins(session));
+        let begins = move |session: &SessionLease| {
+            reports.iter().for_each(|reports| reports.begins(session));
+            #[cfg(feature = "cluster")]
+            self.restart.iter().for_each(|restart| restart.begins(session.id()));
+        };
         self.database.iter().for_each(|database| database.joined(&cluster));
         self.outside.joined(cluster.clone());
         #[cfg(feature = "cluster")]

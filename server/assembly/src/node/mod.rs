@@ -43,6 +43,8 @@ mod proxied;
 mod rebalance;
 mod reload;
 mod reminders;
+#[cfg(feature = "cluster")]
+mod restart;
 mod shard_hooks;
 mod stats;
 mod stores;
