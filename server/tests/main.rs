@@ -36,6 +36,7 @@ mod reminders;
 mod retries;
 mod security;
 mod state;
+mod store_requests;
 mod tables;
 mod tells;
 mod traces;

@@ -47,6 +47,7 @@ pub use leases::{MetaClient, Watch};
 pub use millet_core::lease::{Acquired, MetaError};
 pub use own::OwnMember;
 pub use state::StateClient;
+pub(crate) use state::link::state_client;
 
 pub use crate::status::{ClusterStatus, GroupStatus, MemberRow};
 

@@ -1,6 +1,6 @@
 //! The built-in state store as grains use it, through [`StateStore`].
 
-mod link;
+pub(super) mod link;
 mod requests;
 
 use std::sync::{Arc, atomic::Ordering};

@@ -17,9 +17,9 @@ use std::{
 use millet_core::store::{StoreError, Version, start::Start};
 use millet_proto::{
     state::{Found, Op, Query, result_to_wire},
-    wire::{self, state_client::StateClient, state_op::Kind, state_server::State},
+    wire::{self, state_op::Kind, state_server::State},
 };
-use tonic::{Request, Response, Status, transport::Channel};
+use tonic::{Request, Response, Status};
 
 use super::{
     bad, check_batch, confirm_read,
@@ -27,6 +27,7 @@ use super::{
     not_done, refused, running,
 };
 use crate::{
+    client::state_client,
     machine::{BUDGETS_LEVEL, COMMIT_LEVEL, INDEX_LEVEL, PATCH_LEVEL, WIDE_COMMIT_LEVEL},
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
@@ -148,12 +149,6 @@ fn for_old_client(results: &mut [StateResult], op_count: usize) -> Result<(), St
     Ok(())
 }
 
-fn client(channel: Channel) -> StateClient<Channel> {
-    StateClient::new(channel)
-        .max_decoding_message_size(MESSAGE_BYTES)
-        .max_encoding_message_size(MESSAGE_BYTES)
-}
-
 impl Service {
     fn route(&self, cluster: &str, forwarded: bool) -> Result<(Route, Arc<Running>), Status> {
         let running = running(&self.0, cluster)?;
@@ -266,7 +261,11 @@ impl State for Service {
         let has_commits = message.ops.iter().any(|op| matches!(op.kind, Some(Kind::Commit(_))));
         let m = wire::StateBatchRequest { forwarded: true, ..message };
         pass_on(&running.forward, &addr, async move |channel| {
-            if has_commits { client(channel).commit(m).await } else { client(channel).batch(m).await }
+            if has_commits {
+                state_client(channel).commit(m).await
+            } else {
+                state_client(channel).batch(m).await
+            }
         })
         .await
     }
@@ -279,7 +278,8 @@ impl State for Service {
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
         if let Route::There(addr) = route {
             let message = wire::StateReadRequest { forwarded: true, ..message };
-            return pass_on(&running.forward, &addr, async move |to| client(to).read(message).await).await;
+            return pass_on(&running.forward, &addr, async move |to| state_client(to).read(message).await)
+                .await;
         }
         check_batch(message.queries.len())?;
         let queries =
@@ -297,7 +297,8 @@ impl State for Service {
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
         if let Route::There(addr) = route {
             let message = wire::StateStartRequest { forwarded: true, ..message };
-            return pass_on(&running.forward, &addr, async move |to| client(to).start(message).await).await;
+            return pass_on(&running.forward, &addr, async move |to| state_client(to).start(message).await)
+                .await;
         }
         check_batch(message.starts.len())?;
         let starts =
@@ -321,7 +322,8 @@ impl State for Service {
         let (route, running) = self.route(&message.cluster, message.forwarded)?;
         if let Route::There(addr) = route {
             let message = wire::StateSealRequest { forwarded: true, ..message };
-            return pass_on(&running.forward, &addr, async move |to| client(to).seal(message).await).await;
+            return pass_on(&running.forward, &addr, async move |to| state_client(to).seal(message).await)
+                .await;
         }
         let wire::StateSealRequest { target, only_if_empty, .. } = message;
         if !(1..=TARGET_BYTES).contains(&target.len()) {

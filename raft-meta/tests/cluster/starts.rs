@@ -1,6 +1,6 @@
 //! The requests that save an activation rounds: all states and first rows at once, also together with the lease.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -11,11 +11,14 @@ use millet_core::{
         start::{Access, Shortcuts, Start, Wanted},
     },
 };
-use millet_raft_meta::client::{Acquired, StateClient};
-use millet_testkit::until_ok;
+use millet_raft_meta::{
+    Dial,
+    client::{Acquired, MetaClient, StateClient},
+};
+use millet_testkit::{free_addresses, until_ok};
 
 use crate::cluster::{
-    rig::{Cluster, LIMIT, Settings, lasting, player},
+    rig::{Cluster, LIMIT, Settings, dial, lasting, player},
     state_store::token,
 };
 
@@ -127,5 +130,17 @@ async fn r2_opens_that_go_with_a_lease_use_its_grant_and_fence_no_other_holder()
 
     assert_eq!(early(&grain, other, 9).await.states, []);
     assert_eq!(save(&store, &grain, token(3), 0).await, Ok(Version(1)));
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_beside_the_leader_needs_no_connection() {
+    let cluster = Cluster::of(1, Settings::default()).await;
+    let (session, own) = (lasting(cluster.keeper(), 1).await, Some(Arc::new(cluster.member(0).as_own())));
+    let (mut options, closed_port) = (cluster.options(), free_addresses(1).remove(0));
+    options.dial = Dial::new(move |_| dial().channel(&closed_port));
+    let (meta, store) = (MetaClient::beside(&options, own.clone()), StateClient::beside(&options, own));
+    assert!(matches!(meta.acquire(&player(1), session).await, Ok(Acquired::Granted(_))));
+    assert_eq!(save(&store, &player(1), token(session, 5), 0).await, Ok(Version(1)));
     cluster.end().await;
 }

@@ -32,7 +32,8 @@ pub(super) struct Link {
     lacks_start_until: Mutex<Option<Instant>>,
 }
 
-pub(super) fn wire(channel: Channel) -> Wire<Channel> {
+/// The client of a member's service `State`.
+pub(crate) fn state_client(channel: Channel) -> Wire<Channel> {
     Wire::new(channel).max_encoding_message_size(MESSAGE_BYTES).max_decoding_message_size(MESSAGE_BYTES)
 }
 
@@ -57,7 +58,7 @@ impl Link {
             // A node that is no member gives the same answer, but it also fails an empty batch.
             Err(status) if status.code() == Code::Unimplemented => {
                 let empty = wire::StateBatchRequest { cluster: cluster(), ..Default::default() };
-                Ok(call!(way, wire, state.batch(empty))?.map(|_| None))
+                Ok(call!(way, state_client, state.batch(empty))?.map(|_| None))
             }
             answer => Ok(answer?.map(Some)),
         };

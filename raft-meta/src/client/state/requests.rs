@@ -20,7 +20,7 @@ use millet_proto::{
     wire,
 };
 
-use super::link::{Link, wire};
+use super::link::{Link, state_client};
 use crate::{
     client::{
         batch::{BATCH_BYTES, Request},
@@ -103,9 +103,9 @@ impl Request for Ops {
                 let request =
                     wire::StateBatchRequest { cluster, ops, knows_full_and_moved: true, forwarded: false };
                 if has_commits {
-                    call!(way, wire, state.commit(request))
+                    call!(way, state_client, state.commit(request))
                 } else {
-                    call!(way, wire, state.batch(request))
+                    call!(way, state_client, state.batch(request))
                 }
             });
             let answer = answer.await?;
@@ -172,7 +172,7 @@ impl Request for Queries {
             let answer = self.0.send(limit, |way, cluster| async move {
                 call!(
                     way,
-                    wire,
+                    state_client,
                     state.read(wire::StateReadRequest { cluster, queries, seen_index, forwarded: false })
                 )
             });
@@ -212,7 +212,11 @@ impl Request for Starts {
             let (count, seen) = (starts.len(), self.0.seen());
             let starts = starts.into_iter().map(Into::into).collect();
             let answer = self.0.send(limit, |way, cluster| async move {
-                call!(way, wire, state.start(wire::StateStartRequest { cluster, starts, forwarded: false }))
+                call!(
+                    way,
+                    state_client,
+                    state.start(wire::StateStartRequest { cluster, starts, forwarded: false })
+                )
             });
             let Some(answer) = answer.await? else {
                 self.0.note_lack_of_start();
@@ -253,7 +257,7 @@ impl Request for Seals {
             let (target, only_if_empty) = seals.swap_remove(0);
             let answer = self.0.send(limit, |way, cluster| async move {
                 let request = wire::StateSealRequest { cluster, target, only_if_empty, forwarded: false };
-                call!(way, wire, state.seal(request))
+                call!(way, state_client, state.seal(request))
             });
             Ok(vec![answer.await?.map(|answer| answer.target).ok_or_else(unsupported)])
         })
@@ -274,7 +278,11 @@ impl Indexes {
         limit: Duration,
     ) -> Result<Result<IndexAnswer, StoreError>, Failure> {
         let answer = self.0.send(limit, |way, cluster| async move {
-            call!(way, wire, state.index(wire::StateIndexRequest { cluster, request, forwarded: false }))
+            call!(
+                way,
+                state_client,
+                state.index(wire::StateIndexRequest { cluster, request, forwarded: false })
+            )
         });
         let Some(wire::StateIndexResponse { answer, refusal }) = answer.await? else {
             let why = "the metadata members have no indexes yet; if that lasts, upgrade and start them all";

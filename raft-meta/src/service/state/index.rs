@@ -4,8 +4,9 @@ use millet_core::store::index::{IndexAnswer, IndexRequest};
 use millet_proto::{state::result_to_wire, wire};
 use tonic::{Response, Status};
 
-use super::{Service, client, propose, read};
+use super::{Service, propose, read};
 use crate::{
+    client::state_client,
     machine::INDEX_LEVEL,
     member::Running,
     service::{
@@ -27,7 +28,8 @@ impl Service {
             if is_below { running.leadership() } else { running.state.leadership().borrow().clone() };
         if let Route::There(addr) = route(&running, &leadership, message.forwarded)? {
             let message = wire::StateIndexRequest { forwarded: true, ..message };
-            return pass_on(&running.forward, &addr, async move |to| client(to).index(message).await).await;
+            return pass_on(&running.forward, &addr, async move |to| state_client(to).index(message).await)
+                .await;
         }
         let request = indexes::decode_request(&message.request)
             .ok_or_else(|| Status::invalid_argument("the request for an index is unreadable"))?;

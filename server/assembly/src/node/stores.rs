@@ -41,6 +41,13 @@ impl Memory {
         let meta = LocalMeta::start(MEMORY, tick, clock, entropy, &*world.io);
         Self { meta, store: Arc::new(MemoryStore::new()) }
     }
+
+    /// For tests: this store takes the place of the nodes' own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn storing_in(self, store: Arc<dyn StateStore>) -> Self {
+        Self { store, ..self }
+    }
 }
 
 /// What keeps the metadata and the state.
