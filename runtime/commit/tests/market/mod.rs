@@ -142,7 +142,7 @@ impl Market {
         matches!(self.trouble, Trouble::Store | Trouble::All)
     }
 
-    /// A plain turn cannot call into its own shard while that moves (docs/limits.md).
+    /// A plain turn cannot call into its own shard while that moves.
     fn may_fail_calls(&self) -> bool {
         self.has_faults() || (self.trouble == Trouble::Moves && BUILD.get().is_sharded)
     }
