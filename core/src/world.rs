@@ -108,12 +108,12 @@ pub trait Disk: Send + Sync + 'static {
     }
 }
 
-/// A line that a process leaves for the next one, in case it dies. Dropping this withdraws the line.
+/// A line that a process leaves for the next one, in case it dies. Dropping this puts the last one's line back.
 #[doc(hidden)]
 pub trait CrashNote: Send + Sync {
     /// The line of the last process, if that is proven dead (R18).
     fn left(&self) -> Option<&str>;
-    /// Replaces this process's line, which has at most 100 bytes.
+    /// Replaces this process's line, which has at most 128 bytes.
     fn replace(&self, line: &str) -> io::Result<()>;
 }
 

@@ -1,7 +1,7 @@
 //! A file in which a process leaves a line for its successor, who gets it only with proof that the writer has died (R18).
 //!
 //! The proof is the file's lock. The kernel releases it when the writer's last thread has ended, and a writer that lets go
-//! of it earlier empties the file first. A lock says nothing about a copy of the file, or about another machine. So the
+//! of it earlier withdraws its line first. A lock says nothing about a copy of the file, or about another machine. So the
 //! file also names the kernel's boot and its own inode. It needs no sync, because it counts only until the next boot.
 
 use std::{
@@ -38,7 +38,8 @@ impl LockedNote {
         (&file).take(NOTE_BYTES as u64).read_to_end(&mut text)?;
         let text = String::from_utf8_lossy(&text);
         let line = text.strip_prefix(&origin).and_then(|rest| rest.strip_suffix('\n'));
-        Ok(Self { left: line.map(|line| line.trim_end().to_owned()), file: Some(file), origin })
+        let left = line.map(|line| line.trim_end().to_owned()).filter(|line| !line.is_empty());
+        Ok(Self { left, file: Some(file), origin })
     }
 }
 
@@ -55,9 +56,11 @@ impl CrashNote for LockedNote {
 
 impl Drop for LockedNote {
     fn drop(&mut self) {
+        // The predecessor stays dead, and this process may not have acted on its line yet.
+        let withdrawn = self.replace(self.left().unwrap_or_default());
         let Some(file) = self.file.take() else { return };
-        if let Err(error) = file.set_len(0).and_then(|()| os::unlock(&file)) {
-            tracing::warn!(%error, "the note for a restart cannot be emptied; it stays locked until the process ends");
+        if let Err(error) = withdrawn.and_then(|()| os::unlock(&file)) {
+            tracing::warn!(%error, "the note for a restart cannot be withdrawn; it stays locked until the process ends");
             std::mem::forget(file);
         }
     }
@@ -92,8 +95,9 @@ mod tests {
 
         die(written());
         assert_eq!(left(&path).as_deref(), Some("7"));
+        LockedNote::open(&path).unwrap().replace("8").unwrap();
+        assert_eq!(left(&path).as_deref(), Some("7"), "a process that ends in order passes it on");
 
-        die(written());
         let mut text = fs::read(&path).unwrap();
         text[0] ^= 1;
         fs::write(&path, text).unwrap();

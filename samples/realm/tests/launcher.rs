@@ -54,10 +54,24 @@ async fn r18_a_lone_node_that_starts_again_closes_the_session_of_its_crash() {
         assert_eq!(ledger(&client, HERO).await, Some(Vec::from_iter(1..=life)));
         let session = node.number_after(r#""ready","session":"#);
         let note = || std::fs::read_to_string(layout.dir(0).join("session")).unwrap();
-        until("the session is noted", || note().trim_end().ends_with(&format!(" {session}")), LIMIT);
+        until("the session is noted", || note().split(' ').nth(3) == Some(&session.to_string()), LIMIT);
         kill(node.pid(), Signal::KILL);
         until("the node has ended", || node.has_ended(), LIMIT);
     }
+}
+
+#[test]
+fn the_launcher_of_the_only_member_asks_nobody_to_close_its_session() {
+    let (_one, dir) = (BUSY.blocking_lock(), tempfile::tempdir().unwrap());
+    let layout = nodes::layout(dir.path(), 1);
+    let node = [words(&[env!("CARGO_BIN_EXE_realm"), "node"]), layout.flags(0, &layout.peers)].concat();
+    let mut launcher = Process::launched(node);
+    let node = Killed::pid(launcher.number_after(r#""started","pid":"#));
+    launcher.until(r#""line":"ready""#);
+    node.kill();
+    assert_eq!(launcher.code(), 137);
+    launcher.until("the child has ended");
+    assert!(!launcher.has_said("no metadata quorum has answered"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -307,8 +307,10 @@ impl Finish {
 
     fn go(self, cluster: String, link: MakeLink) -> Result<(), StartError> {
         let own = &self.info.peer_addr;
+        // If the only member dies with the node, the launcher would wait for it in vain, and delay the restart.
+        let launcher = self.launcher.filter(|(_, members)| members.iter().any(|member| member != own));
         let reports =
-            self.launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.security));
+            launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.security));
         let begins = move |session: &SessionLease| {
             reports.iter().for_each(|reports| reports.begins(session));
             #[cfg(feature = "cluster")]

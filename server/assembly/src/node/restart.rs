@@ -14,21 +14,22 @@ use millet_core::{
 };
 use millet_directory::{Directory, MetaError};
 use millet_world::World;
-use parking_lot::Mutex;
 
 use super::parts::Assembly;
 use crate::adapters::meta::Clients;
 
 /// The note's name in the data directory.
 const FILE: &str = "session";
+/// The note also keeps so many sessions of earlier processes, because a process may die before it has closed them.
+const KEPT_SESSIONS: usize = 4;
 /// Between two attempts to close the session.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A node's note, and what it needs to act on its predecessor's.
 pub(super) struct Restart {
     note: Arc<dyn CrashNote>,
-    /// The dead process's session, until this node has its first.
-    left: Mutex<Option<SessionId>>,
+    /// The sessions of dead processes, newest first.
+    left: Vec<SessionId>,
     clients: Arc<Clients>,
     directory: Weak<Directory>,
     world: World,
@@ -40,25 +41,29 @@ impl Restart {
     pub(super) fn of(&Assembly { world, config, stores, parts, .. }: &Assembly<'_>) -> Option<Self> {
         let clients = stores.replicated()?.clients().clone();
         let note = world.disk.crash_note(&Path::new(&config.node.data_dir).join(FILE))?;
-        let left = note.left().and_then(|line| line.parse().ok()).map(SessionId).into();
+        let ids = note.left().unwrap_or_default().split(' ').filter_map(|id| id.parse().ok());
+        let left = ids.map(SessionId).take(KEPT_SESSIONS).collect();
         let directory = Arc::downgrade(&parts.directory);
         Some(Self { note, left, clients, directory, world: world.clone(), ttl: config.ttl() })
     }
 
     /// The node begins to use this session. It returns at once, because the keeper's thread calls it.
     pub(super) fn begins(&self, session: SessionId) {
-        let note = self.note.clone();
+        let ids = [session].into_iter().chain(self.left.iter().copied());
+        let (note, line) = (self.note.clone(), Vec::from_iter(ids.map(|id| id.0.to_string())).join(" "));
         let write = move || {
-            if let Err(error) = note.replace(&session.0.to_string()) {
+            if let Err(error) = note.replace(&line) {
                 tracing::warn!(%error, "the session is not noted; after a crash it will expire by itself");
             }
         };
         self.world.io.spawn_blocking("session note", Box::new(write));
-        let Some(left) = self.left.lock().take() else { return };
-        let (closing, ttl) = (close(self.clients.clone(), self.directory.clone(), left, session), self.ttl);
-        // After that time it has expired.
-        let limited = async move { _ = tokio::time::timeout(ttl, closing).await };
-        self.world.io.spawn("closing the session of a crash", Box::pin(limited));
+        for &left in &self.left {
+            let (closing, ttl) =
+                (close(self.clients.clone(), self.directory.clone(), left, session), self.ttl);
+            // After that time it has expired.
+            let limited = async move { _ = tokio::time::timeout(ttl, closing).await };
+            self.world.io.spawn("closing the session of a crash", Box::pin(limited));
+        }
     }
 }
 
