@@ -45,6 +45,7 @@ async fn r18_a_lone_node_that_starts_again_closes_the_session_of_its_crash() {
     let flags =
         [words(&["node", "--ttl-ms", &LONG_TTL_MS.to_string()]), layout.flags(0, &layout.peers)].concat();
     let client = Client::connect([&layout.apis[0]]).unwrap();
+    let mut sessions = String::new();
     for life in 1..=3 {
         let mut node = Process::start(env!("CARGO_BIN_EXE_realm"), &flags);
         if life > 1 {
@@ -52,9 +53,10 @@ async fn r18_a_lone_node_that_starts_again_closes_the_session_of_its_crash() {
         }
         until_some("the hero answers", async || deed(&client, life).await, LIMIT).await;
         assert_eq!(ledger(&client, HERO).await, Some(Vec::from_iter(1..=life)));
-        let session = node.number_after(r#""ready","session":"#);
+        // The note keeps the earlier sessions, since a process may die before it has closed them.
+        sessions = format!(" {}{sessions}", node.number_after(r#""ready","session":"#));
         let note = || std::fs::read_to_string(layout.dir(0).join("session")).unwrap();
-        until("the session is noted", || note().split(' ').nth(3) == Some(&session.to_string()), LIMIT);
+        until("the session is noted", || note().trim_end().ends_with(&sessions), LIMIT);
         kill(node.pid(), Signal::KILL);
         until("the node has ended", || node.has_ended(), LIMIT);
     }
@@ -70,8 +72,8 @@ fn the_launcher_of_the_only_member_asks_nobody_to_close_its_session() {
     launcher.until(r#""line":"ready""#);
     node.kill();
     assert_eq!(launcher.code(), 137);
-    launcher.until("the child has ended");
-    assert!(!launcher.has_said("no metadata quorum has answered"));
+    let said = launcher.whole_output();
+    assert!(said.contains("the child has ended") && !said.contains("no metadata quorum has answered"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

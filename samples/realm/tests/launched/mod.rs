@@ -102,6 +102,11 @@ impl Process {
         !self.lines(what).is_empty()
     }
 
+    /// All that it has said, once it and its children have ended.
+    pub fn whole_output(&self) -> String {
+        self.0.output_within(LIMIT).concat()
+    }
+
     /// Waits until it has said this, and returns the latest line.
     pub fn until(&self, what: &str) -> String {
         until(&format!("a line with {what:?}"), || self.has_said(what), LIMIT);
