@@ -10,10 +10,13 @@ use millet::{
     prelude::*,
     world::World,
 };
-use millet_testkit::until_async;
+use millet_testkit::{until_async, until_ok};
 use serde_json::{Value, json};
 
-use crate::edge::{raw::Raw, town::*};
+use crate::{
+    edge::{raw::Raw, town::*},
+    reminder_retries,
+};
 
 fn resume(user: &str, secrets: &[&Value]) -> Value {
     json!({ "token": token(user), "resume": { "user": user, "secrets": secrets } })
@@ -183,6 +186,29 @@ async fn c4_left_comes_although_the_users_grain_moves_while_its_gateway_is_dead(
     let second = town.node(settings).await;
     first.shutdown().await;
     assert_eq!(log_until(&second, "ada", "left 1").await, ["joined 1", "left 1"]);
+}
+
+#[tokio::test]
+async fn e22_after_a_crash_a_sessions_reminder_is_set_again_only_if_it_is_missing() {
+    let (town, mut settings) = (Town::new(), config("worker"));
+    let first = town.node(mortal("worker gateway")).await;
+    let _visitors = [town.visitor("ada").await, town.visitor("bob").await];
+    // Bob's is missing, as if the node had died just before it was set.
+    let (search, found) = reminder_retries::search(&first).await;
+    let bobs = found.iter().find(|it| it.grain.key.to_string() == "bob").expect("his session has one");
+    assert_eq!(search.cancel(bobs).await, Ok(true));
+    drop((search, first));
+
+    settings.node.client_grace_ms = 100;
+    let second = town.node(settings).await;
+    for user in ["ada", "bob"] {
+        until_ok("the user's grain is back", async || second.user(user).status().await, LIMIT).await;
+        assert_eq!(log_until(&second, user, "left 1").await, ["joined 1", "left 1"]);
+    }
+    let pages = second.runtime().figures().into_iter().filter(|it| it.ty.as_str() == "millet.Reminders");
+    let changes = pages.flat_map(|it| it.methods).filter(|method| method.name == "change");
+    assert_eq!(changes.map(|method| method.calls).sum::<u64>(), 1);
+    assert_eq!(reminder_retries::search(&second).await.1.len(), 2);
 }
 
 #[tokio::test]

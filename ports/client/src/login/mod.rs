@@ -169,6 +169,12 @@ impl Session {
         self.current().filter(|_| self.stage != Some(Stage::Ended))
     }
 
+    /// Whether a JOINED may have been called already. [`Job::Remind`] then most likely finds its reminder set.
+    #[doc(hidden)]
+    pub fn may_have_announced(&self) -> bool {
+        self.has_hook_in_doubt
+    }
+
     /// The record, if it must be stored before anything else happens.
     pub fn unsaved(&mut self) -> Option<Record> {
         let record = std::mem::take(&mut self.is_unsaved).then(|| self.record.clone());

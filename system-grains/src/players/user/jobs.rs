@@ -57,7 +57,13 @@ pub(crate) fn work(
         Job::Settle => wait(limits::CALL_SETTLED),
         &Job::Remind(session) => {
             let (reminder, every) = (reminder(ctx, class.as_deref(), session), limits::REFRESH);
+            let may_be_set = user.devices().session(index).may_have_announced();
             Box::pin(async move {
+                // After a crash, all sessions are announced again, and setting each reminder again would save its whole
+                // page. One that is found stays, because it is cancelled only when its session is over.
+                if may_be_set && matches!(reminder.get().await, Ok(Some(_))) {
+                    return Done::Yes;
+                }
                 let set = match class.map(|class| WakeDeviceArgs { device: class.to_string(), session }) {
                     Some(args) => reminder.set::<WakeDevice>(args, every, Some(every)).await,
                     None => reminder.set::<Wake>(WakeArgs { session }, every, Some(every)).await,
