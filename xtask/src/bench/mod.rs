@@ -9,7 +9,7 @@
 //! With `--sweeps` it runs those in their place: how cost grows. `sweeps`: their points and runs; `growth`:
 //! their result.
 //!
-//! With `--save` the results go into one report (`saved`), and eight of its figures into the README (`readme`).
+//! With `--save` the results go into one report (`saved`), and some of its figures into the README (`readme`).
 //!
 //! With `--counts` it counts instructions instead of time. `counts`: of single operations.
 
@@ -137,7 +137,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
 fn check_before_the_build(options: &Options) -> Result<()> {
     if options.readme && options.saves_times() {
         let absent: Vec<_> = readme::PROGRAMS.into_iter().filter(|it| !rows::is_installed(it)).collect();
-        ensure!(absent.is_empty(), "the README's table needs {absent:?} on the PATH; see benches/README.md");
+        ensure!(absent.is_empty(), "the README's table needs the programs {absent:?}; see benches/README.md");
     }
     options.check_idle()
 }

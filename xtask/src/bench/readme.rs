@@ -15,7 +15,7 @@ const START: &str = "<!-- bench: figures -->\n";
 const END: &str = "\n<!-- end -->";
 
 /// The servers that the table compares Millet with.
-pub const PROGRAMS: [&str; 3] = ["etcd", "pgbench", "redis-server"];
+pub const PROGRAMS: [&str; 4] = ["etcd", "pgbench", "redis-server", "$NAKAMA"];
 
 const LINES: &[Line] = &[
     line("calls within a node", "ask-key", ["per_s", "millet"], Unit::PerSecond)
@@ -30,6 +30,12 @@ const LINES: &[Line] = &[
         .beside("PostgreSQL", ["one_p50_us", "PostgreSQL"]),
     line("leaderboard updates", "rank-built-in", ["small/update_per_s", "1,000,000"], Unit::PerSecond)
         .beside("Redis", ["always-small/update_per_s", "1,000,000"]),
+    line("CPU time of a game's mean call", "game", ["mean_us", "millet"], Unit::Micros)
+        .beside("Nakama", ["mean_us", "Nakama"]),
+    line("… of a logout and login", "game", ["log_in_again_us", "millet"], Unit::Micros)
+        .beside("Nakama", ["log_in_again_us", "Nakama"]),
+    line("10,000 logins after a crash", "game-storm", ["all_in_s", "millet"], Unit::Seconds)
+        .beside("Nakama", ["all_in_s", "Nakama"]),
     line("an idle grain", "idle-bytes", ["bytes", "millet"], Unit::Bytes)
         .beside("rio-rs", ["bytes", "rio-rs"]),
     line("failover, p99", "failover", ["p99_ms", "millet"], Unit::Millis),
@@ -53,6 +59,7 @@ enum Unit {
     PerSecond,
     Micros,
     Millis,
+    Seconds,
     Bytes,
 }
 
@@ -123,6 +130,7 @@ impl Unit {
             Self::PerSecond => number + "/s",
             Self::Micros => number + " µs",
             Self::Millis => number + " ms",
+            Self::Seconds => number + " s",
             Self::Bytes => number + " bytes",
         }
     }
