@@ -11,7 +11,7 @@ pub const TABLE: &str = "millet.tasks";
 /// The method that `#[grain]` adds. Its one argument, `order`, is an [`Order`] as JSON.
 pub const METHOD: &str = "millet_tasks";
 
-/// A [`Part`], the task's id, and a step's name.
+/// A `Part`, the task's id, and a step's name.
 pub type Key = (u8, u64, String);
 
 /// What a row is about. Heads stand together, so a search for a task reads no steps.

@@ -182,9 +182,10 @@ const BAD_DEPLOY: &[&str] = &["millet-torture", "millet-ctl"];
 
 const LONG: &[Step] = &[
     Step { runs: Runs::AsPreparation, ..step("build", "cargo build --quiet --workspace --bins --examples") },
+    // The features are not written as `millet/bin`, because some packages have `millet-lite` under that name.
     long(
         "all-docs",
-        "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp,millet/webtransport",
+        "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features bin,otlp,webtransport",
     ),
     long_of(&["millet-model"], "all-models", "cargo test --benches --package millet-model"),
     long_of(SIM, "all-sim-controls", "cargo xtask sim --controls"),

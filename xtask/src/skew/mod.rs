@@ -39,7 +39,7 @@ const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
 const EARLIER: [&str; 5] = [
     "--workspace",
     "--examples",
-    "--features=millet/bin,millet/otlp",
+    "--features=bin,otlp",
     "--config=profile.dev.opt-level=0",
     "--config=profile.dev.lto=false",
 ];

@@ -32,7 +32,7 @@ const PROGRAMS: [&str; 6] = [
     "--package=arena",
     "--package=chat",
     "--package=millet",
-    "--features=millet/bin",
+    "--features=bin",
 ];
 /// Those of `milletctl new`.
 const TEMPLATES: [&str; 2] = ["hello", "game"];
