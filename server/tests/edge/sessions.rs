@@ -2,7 +2,7 @@
 
 use millet::{
     GrainId,
-    core::{Call, RequestId, SessionId},
+    core::{Call, MethodId, RequestId, SessionId},
     edge::{
         bot::Heard,
         protocol::{Count, Request},
@@ -209,6 +209,35 @@ async fn e22_after_a_crash_a_sessions_reminder_is_set_again_only_if_it_is_missin
     let changes = pages.flat_map(|it| it.methods).filter(|method| method.name == "change");
     assert_eq!(changes.map(|method| method.calls).sum::<u64>(), 1);
     assert_eq!(reminder_retries::search(&second).await.1.len(), 2);
+}
+
+#[tokio::test]
+async fn e21_a_crash_repeats_joined_only_until_the_sessions_first_reminder() {
+    let (town, mut settings) = (Town::new(), config("worker"));
+    let first = town.node(mortal("worker gateway")).await;
+    let _visitors = [town.visitor("ada").await, town.visitor("bob").await];
+    // This is the call that Ada's reminder makes after five minutes: `wake` with `{"session": 1}` in MessagePack.
+    let (search, found) = reminder_retries::search(&first).await;
+    let adas = found.iter().find(|it| it.grain.key.to_string() == "ada").expect("her session has one");
+    let wake = Call {
+        target: adas.grain.clone(),
+        method: MethodId::of("wake"),
+        args: b"\x81\xa7session\x01".as_slice().into(),
+        request: RequestId(1),
+        deadline: World::here().clock.boottime().after(LIMIT),
+        context: Default::default(),
+    };
+    first.caller().call(wake).await.expect("her grain answers");
+    drop((search, first));
+
+    settings.node.client_grace_ms = 100;
+    let second = town.node(settings).await;
+    for (user, calls) in [("ada", 1), ("bob", 2)] {
+        until_ok("the user's grain is back", async || second.user(user).status().await, LIMIT).await;
+        log_until(&second, user, "left 1").await;
+        let log = player(&second, user).log().await.unwrap();
+        assert_eq!(log.iter().filter(|line| *line == "joined 1").count(), calls, "{user}");
+    }
 }
 
 #[tokio::test]

@@ -283,7 +283,8 @@ impl User {
             // If this fails, it fires once more.
             ctx.spawn(async move { reminder.cancel().await }, |_, _, _| ());
         }
-        self.devices_mut().sessions_mut().for_each(Session::check);
+        let stored = self.record.unpack();
+        self.devices_mut().check(&stored);
         self.step(ctx).await;
     }
 

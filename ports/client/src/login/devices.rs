@@ -145,6 +145,18 @@ impl Devices {
         self.plain.unsaved().map(|plain| self.records_with(plain))
     }
 
+    /// As [`Session::check`], for all sessions. It also stores that JOINED was answered, where `stored` does not say so. Else
+    /// a crash would repeat JOINED at any age of a session, also when a `#[once]` method has forgotten its request id (E21).
+    #[doc(hidden)]
+    pub fn check(&mut self, stored: &Records) {
+        let classes = stored.more.iter().flat_map(|more| &more.classes).map(|(_, record)| record);
+        for (session, stored) in self.sessions_mut().zip(once(&stored.plain).chain(classes)) {
+            let has_joined = session.record.is_announced && stored.hooks.iter().any(|hook| !hook.is_left);
+            session.is_unsaved |= has_joined && !stored.is_announced;
+        }
+        self.sessions_mut().for_each(Session::check);
+    }
+
     /// Notes what is left of a session's grace period, for the next activation.
     pub fn keep_grace(&mut self, index: usize, left_ms: Option<u64>) {
         self.session_mut(index).record.grace_left_ms = left_ms;
@@ -405,6 +417,25 @@ mod tests {
             let records = devices.unsaved().expect("the logout is stored");
             assert_eq!(records.more.expect("it has a class").classes[0].1.presence, stored);
             assert_eq!((devices.unsaved(), devices.session(1).jobs().is_empty()), (None, !is_left));
+        }
+    }
+
+    #[test]
+    fn e21_a_reminder_stores_the_answer_of_a_joined_method_once() {
+        for is_left in [false, true] {
+            let (mut devices, _) = second_device();
+            let (ty, method) = (GrainType::new("Player").unwrap(), "hook".into());
+            let hook = Hook { ty, keys: KeyKind::Text, method, is_left, is_protobuf: false };
+            devices.session_mut(1).record.hooks.push(hook);
+            let stored = devices.unsaved().expect("the logins are stored");
+            devices.check(&stored);
+            assert_eq!(devices.unsaved(), None);
+            announce(&mut devices);
+            devices.check(&stored);
+            let saved = devices.unsaved();
+            assert_eq!(saved, (!is_left).then(|| devices.records()));
+            devices.check(&saved.unwrap_or(stored));
+            assert_eq!(devices.unsaved(), None);
         }
     }
 

@@ -169,7 +169,8 @@ impl Session {
         self.current().filter(|_| self.stage != Some(Stage::Ended))
     }
 
-    /// Whether a JOINED may have been called already. [`Job::Remind`] then most likely finds its reminder set.
+    /// Whether a JOINED may have been called already. [`Job::Remind`] then most likely finds its reminder set. It turns false
+    /// after [`Job::Settle`], so it is only a hint.
     #[doc(hidden)]
     pub fn may_have_announced(&self) -> bool {
         self.has_hook_in_doubt

@@ -71,7 +71,7 @@ pub struct Record {
     pub session: u64,
     /// How far that session is.
     pub presence: Presence,
-    /// JOINED was answered. This alone is not worth a save; it is stored with the next change.
+    /// JOINED was answered. A login does not wait to store this; the next change or the session's reminder does.
     pub is_announced: bool,
     /// The session's connection, also during the grace period.
     pub current: Option<Current>,
