@@ -3,7 +3,7 @@
 #   podman build -t millet .                        the two programs that every image of grains begins with
 #   podman build --target realm -t millet-realm .   the sample, which the chart installs unless told otherwise
 
-FROM rust:1.95-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
@@ -15,8 +15,6 @@ FROM debian:trixie-slim AS base
 COPY --from=build /out/millet /out/milletctl /usr/local/bin/
 # The certificate authorities, for requests to identity providers and shops.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-# Where a host has transparent huge pages always on, they would fill the gaps that the allocator has returned.
-ENV MIMALLOC_ALLOW_THP=0
 # Nobody in particular; the chart runs as the same.
 USER 10001:10001
 # Without a command this is a member of the metadata store that hosts no grains. With one, it closes the node's session

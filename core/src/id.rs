@@ -239,11 +239,23 @@ macro_rules! number {
         }
     };
 }
-number!(/// A process that hosts grains: drawn at random when it starts for the first time, kept in its data directory.
-    NodeId(u64), "n");
-number!(/// A node's lease with the metadata store: the log index that opened it; never reused.
-    SessionId(u64), "s");
-number!(/// One shard of a stub type, counted from 0.
-    ShardId(u32), "#");
-number!(/// A position in the history of the metadata store: the log index of the last applied entry.
-    Revision(u64), "r");
+number!(
+    /// A process that hosts grains: drawn at random when it starts for the first time, kept in its data directory.
+    NodeId(u64),
+    "n"
+);
+number!(
+    /// A node's lease with the metadata store: the log index that opened it; never reused.
+    SessionId(u64),
+    "s"
+);
+number!(
+    /// One shard of a stub type, counted from 0.
+    ShardId(u32),
+    "#"
+);
+number!(
+    /// A position in the history of the metadata store: the log index of the last applied entry.
+    Revision(u64),
+    "r"
+);

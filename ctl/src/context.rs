@@ -147,7 +147,7 @@ fn set(known: &mut Option<String>, path: Option<&String>) {
     if let Some(path) = path {
         let whole =
             std::path::absolute(path).map_or_else(|_| path.clone(), |path| path.display().to_string());
-        *known = Some(whole).filter(|_| !path.is_empty());
+        *known = (!path.is_empty()).then_some(whole);
     }
 }
 

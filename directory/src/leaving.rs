@@ -57,7 +57,7 @@ impl Leaving {
     /// Whether failing links are the only reason of the drain. If there is another, they are no reason from now on.
     pub fn is_only_set_aside(&self) -> bool {
         let others = |bits| (bits != SET_ASIDE).then_some(bits & !SET_ASIDE);
-        self.bits.fetch_update(Ordering::AcqRel, Ordering::Acquire, others).is_err()
+        self.bits.try_update(Ordering::AcqRel, Ordering::Acquire, others).is_err()
     }
 
     /// Takes a drain back; false: the node departs, and goes on leaving.
@@ -80,7 +80,7 @@ impl Leaving {
         };
         let wanted = now.after(time).0.max(1);
         let lower = |old| (old == 0 || wanted < old).then_some(wanted);
-        let _is_kept = self.work_until_ns.fetch_update(Ordering::AcqRel, Ordering::Acquire, lower);
+        let _is_kept = self.work_until_ns.try_update(Ordering::AcqRel, Ordering::Acquire, lower);
     }
 
     /// Until when the drain waits for spawned work (W3). `None` before its first step.

@@ -45,7 +45,7 @@ impl Backlog {
         let limit = self.limit.load(Ordering::Relaxed);
         let (bytes, limit) = (count * each, if each > LIGHT_BYTES { limit / 4 * 3 } else { limit });
         let more = |used: usize| (used == 0 || used + bytes <= limit).then_some(used + bytes);
-        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more) {
+        match self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, more) {
             Ok(_) => Ok(Charge(self.clone(), bytes)),
             Err(used) => Err(ErrorKind::Overloaded {
                 retry_after: Duration::from_millis(100),

@@ -43,7 +43,7 @@ impl Room {
 
     pub(crate) fn take(self: &Arc<Self>) -> Option<Place> {
         let one_more = |used: u64| (used < self.limit()).then_some(used + 1);
-        self.used.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok()?;
+        self.used.try_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok()?;
         Some(Place(Some(self.clone())))
     }
 

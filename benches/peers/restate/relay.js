@@ -11,13 +11,6 @@ import { setTimeout } from "node:timers/promises";
 
 import * as restate from "@restatedev/restate-sdk";
 
-// The SDK needs it, and Node.js 20 lacks it.
-Promise.withResolvers ??= () => {
-  const parts = {};
-  parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }));
-  return parts;
-};
-
 const [admin, ingress, keys] = process.argv.slice(2);
 const START_MS = 120_000;
 

@@ -139,6 +139,10 @@ impl Names<'_> {
         place: &mut A,
         from: D,
     ) -> Result<(), D::Error> {
+        #[expect(
+            clippy::question_mark,
+            reason = "`?` would compile more functions for each of a user's types"
+        )]
         match from.deserialize_struct("Arguments", self.known, Named(self, PhantomData)) {
             Ok(arguments) => *place = arguments,
             Err(error) => return Err(error),

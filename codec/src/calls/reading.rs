@@ -26,6 +26,10 @@ pub(super) trait Answer {
 
 impl<T: Wire> Answer for Option<T> {
     fn read(&mut self, from: &mut Reader<'_>) -> Result<(), Error> {
+        #[expect(
+            clippy::question_mark,
+            reason = "`?` would compile more functions for each of a user's types"
+        )]
         match T::deserialize(from) {
             Ok(value) => *self = Some(value),
             Err(error) => return Err(error),

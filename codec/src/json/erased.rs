@@ -70,6 +70,7 @@ pub(crate) fn read<T: Serialize + for<'de> Deserialize<'de>>(
     seen: &mut Seen,
     look: &mut dyn FnMut(&dyn Value),
 ) -> Result<(), Error> {
+    #[expect(clippy::question_mark, reason = "`?` would compile more functions for each of a user's types")]
     match read_stored::<T>(json, poisoned, seen) {
         Ok(ref value) => look(value),
         Err(error) => return Err(error),

@@ -11,7 +11,8 @@ const LONG_DIGITS: usize = 16;
 /// It does not check that the text is JSON.
 pub fn quote_long_integers(json: &str) -> Cow<'_, str> {
     // Every run of 16 digits covers one of these chunks.
-    if !json.as_bytes().chunks_exact(LONG_DIGITS / 2).any(|chunk| chunk.iter().all(u8::is_ascii_digit)) {
+    let (chunks, _) = json.as_bytes().as_chunks::<{ LONG_DIGITS / 2 }>();
+    if !chunks.iter().any(|chunk| chunk.iter().all(u8::is_ascii_digit)) {
         return json.into();
     }
     let (mut cursor, mut out, mut copied) = (Cursor::new(json), String::new(), 0);

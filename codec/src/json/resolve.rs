@@ -222,7 +222,7 @@ impl Choices {
     fn undecided(&self, mismatch: Mismatch) -> Option<(usize, Group)> {
         let Mismatch::Text { address } = mismatch else { return None };
         let at = self.candidates.binary_search_by_key(&address, |it| it.address).ok()?;
-        Some((address, self.candidates[at].groups().next()?)).filter(|_| !self.known.contains_key(&address))
+        (!self.known.contains_key(&address)).then_some((address, self.candidates[at].groups().next()?))
     }
 
     fn converted_groups(&self, of: &Candidate) -> impl Iterator<Item = Group> {

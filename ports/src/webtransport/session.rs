@@ -50,7 +50,7 @@ pub(crate) async fn open(connecting: Connecting) -> io::Result<Opened> {
     settings.write(&mut control).await.map_err(io::Error::other)?;
     let (mut response, mut request) = connection.accept_bi().await?;
     let head = ConnectRequest::read(&mut request).await.map_err(io::Error::other)?;
-    ConnectResponse::OK.write(&mut response).await.map_err(io::Error::other)?;
+    ConnectResponse::new(http::StatusCode::OK).write(&mut response).await.map_err(io::Error::other)?;
 
     let (id, (send, mut receive)) = (u64::from(request.id()), connection.accept_bi().await?);
     for expected in [Frame::WEBTRANSPORT.0.into_inner(), id] {

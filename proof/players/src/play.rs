@@ -203,7 +203,7 @@ async fn log_out(cluster: &impl Cluster, clients: &[Arc<Client>]) -> Result<Visi
 async fn live_line(tables: Arc<Tables>) {
     println!("     s  online  calls/s  pushes/s  failed  resumes    gaps  quiet ms");
     let (start, mut before) = (tokio::time::Instant::now(), (0, 0));
-    for second in 1.. {
+    for second in 1..u64::MAX {
         tokio::time::sleep_until(start + Duration::from_secs(second)).await;
         let calls = tables.calls.lock().count;
         let pushes = tables.sum(|log| log.pushes);

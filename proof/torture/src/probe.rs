@@ -148,7 +148,7 @@ pub async fn save(client: &Client, grain: u64, deadline: Duration) -> Result<(),
 }
 
 async fn ask(grain: u64, clients: Vec<Client>, every: Duration, seen: Arc<Mutex<Seen>>) {
-    for turn in grain.. {
+    for turn in grain..u64::MAX {
         let client = &clients[usize::try_from(turn).unwrap_or(0) % clients.len()];
         let answer = client.call::<probe::Whereabouts>(grain, probe::WhereaboutsArgs {}, DEADLINE).await;
         let now = Instant::now();

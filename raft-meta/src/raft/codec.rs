@@ -103,7 +103,7 @@ pub(super) fn put_entry(entry: &Entry) -> io::Result<LogEntry> {
             b
         }
         Payload::Membership(m) => {
-            let m = postcard::to_stdvec(m).map_err(io::Error::other)?;
+            let m = postcard::to_vec(m).map_err(io::Error::other)?;
             let mut b = head(MEMBERSHIP, m.len());
             b.put_slice(&m);
             b
@@ -139,9 +139,7 @@ pub(super) fn entry(kept: &LogEntry) -> io::Result<Entry> {
 
 /// A message or a bookkeeping value in bytes.
 pub(super) fn put<T: Serialize>(value: &T) -> io::Result<Bytes> {
-    let mut out = vec![VERSION];
-    postcard::to_io(value, &mut out).map_err(io::Error::other)?;
-    Ok(out.into())
+    postcard::serialize_with_flavor(value, vec![VERSION]).map(Bytes::from).map_err(io::Error::other)
 }
 
 pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

@@ -76,7 +76,7 @@ impl Activation {
         // Times are rounded to milliseconds: the turn may have begun up to 1 ms later than recorded.
         let since = BootTime(now.0.saturating_sub(u64::try_from(busy_for.as_nanos()).unwrap_or(u64::MAX)));
         let alone_since = match phase {
-            Phase::Claiming | Phase::Loading => Some(BootTime(0)).filter(|_| self.host.answers_in_turns()),
+            Phase::Claiming | Phase::Loading => self.host.answers_in_turns().then_some(BootTime(0)),
             _ => alone.then(|| since.after(Duration::from_millis(2))),
         };
         Some(Blocker { grain: self.id(), what, busy_for, alone_since })

@@ -53,7 +53,7 @@ impl Flags {
         let placed = |flags: u16| {
             (flags & (Flag::Placed as u16 | Flag::Revoked as u16) == 0).then_some(flags | Flag::Placed as u16)
         };
-        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, placed).is_ok()
+        self.0.try_update(Ordering::AcqRel, Ordering::Acquire, placed).is_ok()
     }
 
     /// Whether a turn that has changed no state can simply reply.

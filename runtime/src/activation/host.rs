@@ -144,7 +144,7 @@ impl Host {
 
     /// Activation numbers never repeat within a process (R3); `None` when they are used up.
     pub(crate) fn next_number(&self) -> Option<u32> {
-        let n = self.numbers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_add(1)).ok()?;
+        let n = self.numbers.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_add(1)).ok()?;
         n.checked_add(1)
     }
 

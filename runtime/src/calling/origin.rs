@@ -126,7 +126,7 @@ impl Origin {
         let Some(running) = self.running() else {
             return ids::of_position(self.request, &self.grain, position);
         };
-        let (request, retry) = running.next_call(callee, Some(position).filter(|_| !is_detached), only_reads);
+        let (request, retry) = running.next_call(callee, (!is_detached).then_some(position), only_reads);
         retry.into_iter().for_each(|retry| trail.set_retry(retry));
         request
     }

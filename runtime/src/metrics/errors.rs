@@ -36,7 +36,7 @@ pub(super) struct MethodErrors {
 impl MethodErrors {
     pub(super) fn note(&self, key: &Key, method: &'static str, text: &dyn Fn() -> String) {
         self.count.add(1);
-        if self.samples_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
+        if self.samples_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
             let whole = text();
             let (start, rest) = whole.split_at(whole.floor_char_boundary(TEXT_BYTES));
             let text = [start, if rest.is_empty() { "" } else { "…" }].concat();

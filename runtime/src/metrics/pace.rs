@@ -34,7 +34,7 @@ impl Pace {
             self.0.fetch_max(steps.saturating_add(SHORT_TURNS), Ordering::Relaxed);
         } else {
             // An error means that it owes none.
-            let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |owed| owed.checked_sub(1));
+            let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |owed| owed.checked_sub(1));
         }
     }
 }

@@ -35,7 +35,7 @@ impl SlowTurns {
     /// Reports a slow turn, which may still be `running`.
     pub fn report(&self, grain: &GrainId, method: &str, took: Duration, running: bool, now: BootTime) {
         let next = |until_ns| (now.0 >= until_ns).then(|| now.after(QUIET).0);
-        if self.quiet_until_ns.fetch_update(Relaxed, Relaxed, next).is_err() {
+        if self.quiet_until_ns.try_update(Relaxed, Relaxed, next).is_err() {
             self.skipped.fetch_add(u64::from(!running), Relaxed);
             return;
         }

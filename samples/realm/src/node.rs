@@ -180,7 +180,7 @@ pub(crate) async fn run(o: Options) -> Result<()> {
 async fn report(stats: Stats, directory: Arc<Directory>, api: String) {
     let mut known = BTreeSet::new();
     let mut database = DatabaseFigures::default();
-    for look in 0u64.. {
+    for look in 0..u64::MAX {
         let before = std::mem::replace(&mut database, stats.database().unwrap_or_default());
         let noticed = Noticed::between(before, database);
         if noticed.has_failed() {

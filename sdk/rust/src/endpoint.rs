@@ -36,7 +36,7 @@ impl Endpoint {
         }
     }
     fn is_passed_over(&self) -> bool {
-        self.passes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1)).is_ok()
+        self.passes.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1)).is_ok()
     }
 }
 

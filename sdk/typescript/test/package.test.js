@@ -73,10 +73,14 @@ test("a copy of the folder builds; generated types fit all three builds, and cat
   writeFileSync(join(scratch, "chat.ts"), execFileSync(program("milletctl"), ["sdk", "typescript", "../../samples/chat/src"]));
   const files = ["usage.mts", "usage.cts"];
   for (const file of files) cpSync("test/usage.ts", join(scratch, file));
-  // node10 does not read `exports`.
-  for (const modules of [`node16 ${files.join(" ")}`, "commonjs --moduleResolution node10 usage.cts"]) {
+  // node10 does not read `exports`. TypeScript 6 is the last that has it.
+  const compilers = [
+    ["tsc", `node16 ${files.join(" ")}`],
+    ["tsc6", "commonjs --moduleResolution node10 --ignoreDeprecations 6.0 usage.cts"],
+  ];
+  for (const [compiler, modules] of compilers) {
     const flags = `--noEmit --strict --skipDefaultLibCheck --target es2020 --lib es2020 --module ${modules}`.split(" ");
-    const tsc = spawnSync(process.execPath, [resolve("node_modules/typescript/bin/tsc"), ...flags], { cwd: scratch });
+    const tsc = spawnSync(process.execPath, [resolve("node_modules/.bin", compiler), ...flags], { cwd: scratch });
     equal(tsc.status, 0, `${tsc.stdout}`);
   }
 });

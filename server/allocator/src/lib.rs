@@ -22,18 +22,15 @@ const PURGE_EVERY: Duration = Duration::from_secs(1);
 /// # Errors
 /// If the system refuses another thread.
 pub fn start() -> io::Result<()> {
-    // SAFETY: these are the signatures in `mimalloc.h`. They take no pointer, and any thread may call them at any time.
-    #[expect(unsafe_code, reason = "the crate mimalloc does not wrap these calls")]
-    unsafe extern "C" {
-        safe fn mi_thread_init();
-        safe fn mi_collect(force: bool);
-    }
     let purge = || {
-        // `mi_collect` does nothing on a thread that has no heap yet.
-        mi_thread_init();
+        // SAFETY: any thread may call it at any time.
+        #[expect(unsafe_code, reason = "`collect` does nothing on a thread that has no heap yet")]
+        unsafe {
+            mimalloc::sys::mi_thread_init();
+        }
         loop {
             thread::sleep(PURGE_EVERY);
-            mi_collect(true);
+            mimalloc::collect(true);
         }
     };
     #[expect(
@@ -48,10 +45,10 @@ pub fn start() -> io::Result<()> {
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "options must be set before `main`, where tokio may have started threads")]
 mod reclaim_limit {
-    use std::ffi::{c_int, c_long};
+    use std::ffi::c_long;
 
-    /// `mi_option_page_max_reclaim` in `mimalloc.h`.
-    const OPTION: c_int = 41;
+    use mimalloc::sys::{mi_option_page_max_reclaim, mi_option_set_default};
+
     /// For each thread and block size. mimalloc has the same limit for the thread pools that it knows.
     const PAGES: c_long = 32;
 
@@ -61,10 +58,7 @@ mod reclaim_limit {
     static BEFORE_MAIN: extern "C" fn() = set;
 
     extern "C" fn set() {
-        unsafe extern "C" {
-            fn mi_option_set_default(option: c_int, value: c_long);
-        }
-        // SAFETY: this is the signature in `mimalloc.h`. The call checks the option's range, and no other thread runs yet.
-        unsafe { mi_option_set_default(OPTION, PAGES) }
+        // SAFETY: no other thread runs yet.
+        unsafe { mi_option_set_default(mi_option_page_max_reclaim, PAGES) }
     }
 }

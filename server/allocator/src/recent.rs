@@ -18,7 +18,10 @@ use std::{
     ptr,
 };
 
-use mimalloc::MiMalloc;
+use mimalloc::{
+    MiMalloc,
+    sys::{mi_free, mi_malloc},
+};
 
 /// The blocks that a thread keeps of each class. Four times as many gain nothing, and each can hold a page in memory.
 const DEPTH: usize = 16;
@@ -27,12 +30,6 @@ const LARGEST_BYTES: usize = 8192;
 /// What `mi_malloc` guarantees for a block of at least this size.
 const ALIGN: usize = 16;
 const CLASSES: usize = 32;
-
-// SAFETY: these are the signatures in `mimalloc.h`. `mi_malloc` takes any size.
-unsafe extern "C" {
-    safe fn mi_malloc(size: usize) -> *mut u8;
-    fn mi_free(block: *mut u8);
-}
 
 /// One of mimalloc's own block sizes: steps of 16 bytes up to 128, and then four for each doubling. So rounding a size up
 /// to it costs no memory.
@@ -94,7 +91,7 @@ impl Drop for Cache {
             .filter_map(|index| self.pop(index))
         {
             // SAFETY: the block is mimalloc's, and nothing points to it any more.
-            unsafe { mi_free(block) }
+            unsafe { mi_free(block.cast()) }
         }
     }
 }
@@ -109,12 +106,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller's contract is the same.
         let Some(class) = Class::of(layout) else { return unsafe { MiMalloc.alloc(layout) } };
-        // `MiMalloc` always names an alignment, which costs a transaction 5 % more instructions.
-        CACHE
-            .try_with(|cache| cache.pop(class.index))
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| mi_malloc(class.bytes))
+        let cached = CACHE.try_with(|cache| cache.pop(class.index)).ok().flatten();
+        // SAFETY: `mi_malloc` takes any size.
+        cached.unwrap_or_else(|| unsafe { mi_malloc(class.bytes) }.cast())
     }
 
     #[inline]
@@ -158,7 +152,7 @@ unsafe impl GlobalAlloc for Allocator {
         let keep = |class: Class| CACHE.try_with(|cache| cache.push(class.index, block)).ok()?;
         if Class::of(layout).and_then(keep).is_none() {
             // SAFETY: the block is mimalloc's, and the caller gives it up.
-            unsafe { mi_free(block) }
+            unsafe { mi_free(block.cast()) }
         }
     }
 }

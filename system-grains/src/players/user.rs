@@ -237,7 +237,8 @@ impl User {
     #[idempotent]
     async fn join(&mut self, ctx: &Ctx<Self>, membership: Membership) -> Option<Changed> {
         let has_room = self.devices_mut().sessions_mut().all(|session| session.join(membership.clone()));
-        Some(self.rooms_changed(ctx).await).filter(|_| has_room)
+        let changed = self.rooms_changed(ctx).await;
+        has_room.then_some(changed)
     }
 
     /// Takes a room from the sessions. Clients still get its messages up to `until`.

@@ -68,7 +68,7 @@ pub(crate) fn is_readable_now(registry: &Registry, sent: &Message) -> bool {
 
 /// The name of the subscriber's parameter, and the batch.
 fn decode(sent: &Message) -> Option<(String, JsonBatch)> {
-    let args = Some(&sent.args).filter(|_| FEEDS.contains(&sent.from.ty.as_str()))?;
+    let args = FEEDS.contains(&sent.from.ty.as_str()).then_some(&sent.args)?;
     millet_codec::calls::decode_named::<BTreeMap<_, _>>(args, "a topic's batch").ok()?.pop_first()
 }
 

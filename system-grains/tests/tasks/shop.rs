@@ -183,7 +183,7 @@ impl Order {
                 task.step("pay", |step| transfer(step, "pay", (BUYER, SELLER), 1)).await?;
             }
             "endless" => {
-                for n in 0.. {
+                for n in 0..i32::MAX {
                     let _ignored = task.step(("n", n), async |_| Ok(())).await;
                 }
             }

@@ -12,17 +12,16 @@ const LOCK: &str = "version = 4\n
 [[package]]\nname = \"serde-json\"\nsource = \"registry+any\"\n
 [[package]]\nname = \"serde\"\ndependencies = [\n \"serde-json\",\n]\n
 [[package]]\nname = \"serde\"\nsource = \"registry+any\"\n";
-const KEPT: [&str; 5] = [
-    "debug/.fingerprint/serde-json-000000000000000a/lib",
-    "debug/build/serde-json-000000000000000a/output",
-    "debug/deps/libserde_json-000000000000000a.rlib",
+const KEPT: [&str; 4] = [
+    "debug/build/serde-json/000000000000000a/fingerprint/lib",
+    "debug/build/serde-json/000000000000000a/out/libserde_json.rlib",
     "skew/retries-0123456789ab-1",
-    "tests/trybuild/host/debug/.fingerprint/serde-json-000000000000000c/lib",
+    "tests/trybuild/host/debug/build/serde-json/000000000000000c/fingerprint/lib",
 ];
 /// The workspace has a package `serde` of its own.
 const OWN: [&str; 4] = [
-    "debug/.fingerprint/serde-000000000000000b/lib",
-    "debug/deps/libserde-000000000000000b.rlib",
+    "debug/build/serde/000000000000000b/fingerprint/lib",
+    "debug/build/serde/000000000000000b/out/libserde.rlib",
     "debug/serde",
     "skew/retries-ba9876543210-1",
 ];
@@ -55,7 +54,7 @@ fn another_clone_gets_the_dependencies_and_nothing_of_the_workspace() {
     let dir = saved("restored");
     cache(&dir, "second", &["restore"]).unwrap();
     let is_there = |file| dir.join("second/target").join(file).exists();
-    assert_eq!((KEPT.map(is_there), OWN.map(is_there)), ([true; 5], [false; 4]));
+    assert_eq!((KEPT.map(is_there), OWN.map(is_there)), ([true; 4], [false; 4]));
     fs::remove_dir_all(dir).unwrap();
 }
 

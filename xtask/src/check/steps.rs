@@ -72,7 +72,9 @@ pub const PARTS: [(&str, &[Step]); 10] = [
 
 const FMT: Step = step("fmt", "cargo fmt --all --check");
 const TIDY: Step = step("tidy", "cargo xtask tidy");
-const CLIPPY: Step = step("clippy", "cargo clippy --workspace --all-targets -- -D warnings");
+/// Cargo denies the warnings, so its own about manifests count too, and the build is that of a plain `cargo clippy`.
+const CLIPPY: Step =
+    step("clippy", "CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --all-targets --keep-going");
 /// Builds the programs in `$BUILT`. After the tests, only those of the proof are left.
 const BUILD: Step = step(
     "build",
@@ -87,14 +89,17 @@ const LINTS: &[Step] = &[
     step("features", "cargo xtask features"),
     CLIPPY,
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
-    step("lite", "cargo clippy -p millet-lite -p millet-features -- -D warnings"),
+    step("lite", "CARGO_BUILD_WARNINGS=deny cargo clippy -p millet-lite -p millet-features"),
     // The features of `cargo demo`. Every other step has the realm with all of its own.
-    step("light-demo", "cargo clippy -p realm -p millet-features --no-default-features -- -D warnings"),
+    step(
+        "light-demo",
+        "CARGO_BUILD_WARNINGS=deny cargo clippy -p realm -p millet-features --no-default-features",
+    ),
     // The packages whose pages users read. With the variables that `cargo clippy` sets, they are not checked again.
     step(
         "doc",
         r#"RUSTC_WORKSPACE_WRAPPER="$(rustc --print sysroot)/bin/clippy-driver" \
-        CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ RUSTDOCFLAGS='-D warnings' \
+        CLIPPY_ARGS= RUSTDOCFLAGS='-D warnings' \
         cargo doc --no-deps --lib --keep-going --features millet/bin,millet/otlp,millet/webtransport -p millet -p millet-features \
         -p millet-assembly -p millet-client -p millet-core -p millet-edge -p millet-kit -p millet-runtime"#,
     ),
@@ -322,7 +327,7 @@ const LONG: &[Step] = &[
     long("bench", "cargo xtask bench --smoke"),
     long(
         "peers",
-        r#"cd benches/peers && cargo fmt --check && cargo clippy --locked --target-dir "$BUILT/../peers" -- -D warnings"#,
+        r#"cd benches/peers && cargo fmt --check && CARGO_BUILD_WARNINGS=deny cargo clippy --locked --target-dir "$BUILT/../peers""#,
     ),
     long("skew", "cargo xtask skew"),
 ];

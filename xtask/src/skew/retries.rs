@@ -35,7 +35,7 @@ pub fn run(root: &Path) -> Result<bool> {
     Ok(succeeds(cargo::command(root).args(test).env("RELEASED_RETRIES", released))?)
 }
 
-/// As an example, and with today's profile, the program shares the dependencies that the tests have compiled. An example
+/// As an example, and with today's profile, the program shares the dependencies whose versions have not changed. An example
 /// of `hello` needs only `millet`, while one of `compat/released` would compile the release's kit as well.
 fn build(root: &Path, commit: &str, to: &Path) -> Result<()> {
     let target = cargo::target(root);

@@ -23,8 +23,10 @@ type Step = fn(&Tools) -> Result<()>;
 const STEPS: [(&str, Step); 4] =
     [("macos", macos), ("windows", windows), ("project", project), ("demo", demo)];
 
-const MACOS: [&str; 1] = ["--target=aarch64-apple-darwin"];
-const WINDOWS: [&str; 2] = ["--target=x86_64-pc-windows-gnu", "-Zbuild-std=std,panic_unwind"];
+/// conda-forge's Rust, which has the standard library of these systems, is older than the one that Millet requires.
+const OLDER: &str = "--ignore-rust-version";
+const MACOS: [&str; 2] = ["--target=aarch64-apple-darwin", OLDER];
+const WINDOWS: [&str; 3] = ["--target=x86_64-pc-windows-gnu", "-Zbuild-std=std,panic_unwind", OLDER];
 /// The programs that developers run.
 const PROGRAMS: [&str; 6] = [
     "--package=millet-ctl",

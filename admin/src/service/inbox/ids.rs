@@ -17,7 +17,7 @@ pub(super) fn id_text(MessageId { due_ms, number }: MessageId) -> String {
 pub(super) fn parse_id(text: &str) -> Result<MessageId, Status> {
     let id = text.split_once('-').and_then(|(time, number)| {
         let due_ms = WORDS.iter().find(|(_, word)| *word == time).map(|(ms, _)| *ms).or(time.parse().ok())?;
-        Some(MessageId { due_ms, number: number.parse().ok()? }).filter(|_| due_ms <= MessageId::NEVER_MS)
+        (due_ms <= MessageId::NEVER_MS).then_some(MessageId { due_ms, number: number.parse().ok()? })
     });
     id.ok_or_else(|| {
         Status::invalid_argument("write a message's id as `milletctl inbox show` does, as in parked-7")

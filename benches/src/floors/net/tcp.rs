@@ -40,7 +40,7 @@ async fn echo(mut stream: TcpStream) -> Result<()> {
             n => n,
         };
         let whole = have - have % ASK;
-        for ask in buffer[..whole].chunks_exact_mut(ASK) {
+        for ask in buffer[..whole].as_chunks_mut::<ASK>().0 {
             let by = number(&ask[16..])?;
             ask[16..].copy_from_slice(&answer(by).to_le_bytes());
         }
@@ -152,7 +152,7 @@ async fn read_all(mut read: OwnedReadHalf, pending: &Pending) -> Result<()> {
         let whole = have - have % ASK;
         {
             let mut pending = pending.lock();
-            for reply in buffer[..whole].chunks_exact(ASK) {
+            for reply in buffer[..whole].as_chunks::<ASK>().0 {
                 if let Some(caller) = pending.remove(&number(&reply[..8])?) {
                     // Who no longer waits misses nothing.
                     let _ = caller.send(number(&reply[16..])?);

@@ -31,7 +31,8 @@ pub(super) struct Carrier {
 impl Link {
     /// How many channels it may have. `None` if it is no carrier, or has ended.
     pub(crate) fn channel_limit(&self) -> Option<usize> {
-        Some(self.extras.as_ref()?.carrier.as_ref()?.limit).filter(|_| !self.admission.is_closing())
+        let limit = self.extras.as_ref()?.carrier.as_ref()?.limit;
+        (!self.admission.is_closing()).then_some(limit)
     }
 
     /// What has come for the channels. An empty part closes its channel.

@@ -134,7 +134,7 @@ pub enum EngineKind {
     /// sled 0.34, the default.
     #[default]
     Sled,
-    /// redb 4.
+    /// redb 5.
     Redb,
 }
 

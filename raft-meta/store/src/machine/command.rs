@@ -39,7 +39,7 @@ pub enum CodecError {
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("plain data always encodes into a Vec")
+    postcard::serialize_with_flavor(value, vec![FORMAT]).expect("plain data always encodes into a Vec")
 }
 
 pub(super) fn decode<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, CodecError> {

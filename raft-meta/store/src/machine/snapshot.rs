@@ -113,25 +113,25 @@ impl State {
     }
 
     fn write_body(&self, out: &mut impl Write) -> io::Result<()> {
-        let mut head = postcard::to_stdvec(&self.head).map_err(io::Error::other)?;
+        let mut head = postcard::to_vec(&self.head).map_err(io::Error::other)?;
         let counts = self.counts != ShardCounts::default();
         let pending = counts || self.pending != Pending::default();
         let pins = pending || self.pins != Pins::default();
         let outcomes = pins || self.outcomes != Outcomes::default();
         if outcomes || self.more != More::default() {
-            head = postcard::to_extend(&self.more, head).map_err(io::Error::other)?;
+            head = postcard::serialize_with_flavor(&self.more, head).map_err(io::Error::other)?;
         }
         if outcomes {
-            head = postcard::to_extend(&self.outcomes, head).map_err(io::Error::other)?;
+            head = postcard::serialize_with_flavor(&self.outcomes, head).map_err(io::Error::other)?;
         }
         if pins {
-            head = postcard::to_extend(&self.pins, head).map_err(io::Error::other)?;
+            head = postcard::serialize_with_flavor(&self.pins, head).map_err(io::Error::other)?;
         }
         if pending {
-            head = postcard::to_extend(&self.pending, head).map_err(io::Error::other)?;
+            head = postcard::serialize_with_flavor(&self.pending, head).map_err(io::Error::other)?;
         }
         if counts {
-            head = postcard::to_extend(&self.counts, head).map_err(io::Error::other)?;
+            head = postcard::serialize_with_flavor(&self.counts, head).map_err(io::Error::other)?;
         }
         let len = u32::try_from(head.len()).ok().filter(|n| *n <= HEAD_BYTES);
         let len = len.ok_or_else(|| damaged(format!("a head of {} bytes", head.len())))?;

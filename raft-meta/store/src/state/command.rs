@@ -164,7 +164,7 @@ impl StateReply {
 }
 
 fn encode<T: Serialize>(form: &T) -> Bytes {
-    let bytes = postcard::to_extend(form, vec![VERSION])
+    let bytes = postcard::serialize_with_flavor(form, vec![VERSION])
         .expect("these forms have nothing that postcard cannot encode");
     Bytes::from(bytes)
 }

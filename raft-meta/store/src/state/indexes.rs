@@ -51,7 +51,7 @@ pub fn decode_answer(bytes: &[u8]) -> Option<IndexAnswer> {
 }
 
 fn encode(value: &impl Serialize) -> Bytes {
-    postcard::to_extend(value, vec![VERSION]).expect("postcard encodes these forms").into()
+    postcard::serialize_with_flavor(value, vec![VERSION]).expect("postcard encodes these forms").into()
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -136,7 +136,7 @@ pub(super) fn indexes_key(ty: &GrainType) -> [u8; 9] {
 }
 
 pub(super) fn encode_indexes(all: &[Registration]) -> Bytes {
-    postcard::to_extend(all, vec![VERSION]).expect("postcard encodes registrations").into()
+    postcard::serialize_with_flavor(all, vec![VERSION]).expect("postcard encodes registrations").into()
 }
 
 pub(super) fn decode_indexes(bytes: &[u8]) -> io::Result<Vec<Registration>> {

@@ -56,7 +56,7 @@ impl Disk for Broken {
         }
         let left = |n: u32| n.checked_sub(1);
         let fails = dir.ends_with("new") && self.joined.load(Relaxed);
-        if fails && self.unsynced.fetch_update(Relaxed, Relaxed, left).is_ok() {
+        if fails && self.unsynced.try_update(Relaxed, Relaxed, left).is_ok() {
             return Err(io::Error::other("not synced"));
         }
         RealDisk.sync_dir(dir)

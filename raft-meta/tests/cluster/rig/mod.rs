@@ -302,7 +302,7 @@ pub async fn lasting(keeper: KeeperClient, node: u64) -> SessionId {
     let mut held = open(&keeper, node, Duration::from_secs(60)).await;
     let session = held.session;
     tokio::spawn(async move {
-        for member in 0.. {
+        for member in 0..usize::MAX {
             // tidy: sleep: the pause between two keepalives
             tokio::time::sleep(Duration::from_secs(2)).await;
             if let Ok(answer) = keeper.keepalive(member, next(&mut held)).await {

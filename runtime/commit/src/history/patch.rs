@@ -61,7 +61,8 @@ pub(super) fn join(pieces: &[Piece], new: &[u8], limit: usize) -> Option<Vec<u8>
 
 fn common_length(a: &[u8], b: &[u8]) -> usize {
     const STEP: usize = 256;
-    let whole = STEP * a.chunks_exact(STEP).zip(b.chunks_exact(STEP)).take_while(|(a, b)| a == b).count();
+    let steps = a.as_chunks::<STEP>().0.iter().zip(b.as_chunks::<STEP>().0);
+    let whole = STEP * steps.take_while(|(a, b)| a == b).count();
     whole + a[whole..].iter().zip(&b[whole..]).take_while(|(a, b)| a == b).count()
 }
 
@@ -71,7 +72,7 @@ struct Index(Vec<usize>);
 impl Index {
     fn of(text: &[u8]) -> Self {
         let mut index = Self(vec![0; (2 * text.len() / BLOCK).next_power_of_two()]);
-        for (number, block) in text.chunks_exact(BLOCK).enumerate().rev() {
+        for (number, block) in text.as_chunks::<BLOCK>().0.iter().enumerate().rev() {
             let bucket = index.bucket(block);
             index.0[bucket] = number * BLOCK;
         }

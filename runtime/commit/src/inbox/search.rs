@@ -48,8 +48,7 @@ impl Search<'_> {
             None => ((due, false), (timed, false)),
             Some(rest) => {
                 let (probe, is_timed) = (&mut self.work.probe(), rest.due_ms > 0);
-                let immediate =
-                    self.first_to_run(probe, 0..=0, (due, Some(rest).filter(|_| !is_timed))).await?;
+                let immediate = self.first_to_run(probe, 0..=0, (due, (!is_timed).then_some(rest))).await?;
                 let timed = match is_timed {
                     true => (timed, Some(rest)),
                     false => self.read(MessageId { due_ms: 1, number: 0 }, self.now_ms, FEW).await?,

@@ -72,7 +72,7 @@ impl Group {
             self.states.push(Merged { first: part.to_check(), change: Change::Check, rows, sent, taken });
             self.states.len() - 1
         });
-        let state = Some(&mut self.states[at]).filter(|_| is_change(part))?;
+        let state = is_change(part).then_some(&mut self.states[at])?;
         self.size = self.size.plus(Size::of(part));
         if let Change::Save(replaced) = std::mem::replace(&mut state.change, part.change().clone()) {
             self.size.bytes -= replaced.len();

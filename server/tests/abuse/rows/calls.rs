@@ -140,7 +140,7 @@ async fn other_cluster(target: &Target) -> Result<String, String> {
     let connection = Connection::open(target.peer).await?;
     // Field 1 (cluster): a name of 1 MiB; the answer shows its beginning.
     let mut message = vec![0x0a, 0x80, 0x80, 0x40];
-    message.extend([b'c'].repeat(1024 * 1024));
+    message.extend(b"c".repeat(1024 * 1024));
     let answer = connection.call(STATUS, &[], framed(&message)).await;
     answered(&connection, "peer", answer, &[FailedPrecondition], "check the address").await
 }

@@ -16,6 +16,7 @@ use std::{
 
 use millet_core::{sabotage, world::DiskFile};
 use parking_lot::{Mutex, RwLock};
+use redb::BackendError;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::folder::{Checkpoint, Folder, PAGES, SUMS, damage, is_damage};
@@ -226,7 +227,7 @@ fn first_block(offset: u64, bytes: usize) -> io::Result<u64> {
 
 /// The number and the checksum of each block.
 fn checksums(first: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, u64)> {
-    (first..).zip(bytes.chunks_exact(BLOCK)).map(|(block, bytes)| (block, xxh3_64_with_seed(bytes, block)))
+    (first..).zip(bytes.as_chunks::<BLOCK>().0).map(|(block, bytes)| (block, xxh3_64_with_seed(bytes, block)))
 }
 
 /// [`Blocks`] as redb's storage. The member's own lock on its data folder keeps other processes out.
@@ -239,20 +240,20 @@ impl std::fmt::Debug for Backend {
 }
 
 impl redb::StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.len())
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read(offset, out)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.0.read(offset, out)?)
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len);
         Ok(())
     }
-    fn sync_data(&self) -> io::Result<()> {
-        self.0.sync()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.sync()?)
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write(offset, data)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.0.write(offset, data)?)
     }
 }

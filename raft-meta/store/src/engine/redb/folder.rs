@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Buf as _;
 use millet_core::world::Disk;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{RecursiveRwLock, RecursiveRwLockReadGuard};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::seal::{remove_file, replace_file};
@@ -45,17 +45,17 @@ pub(super) struct Checkpoint {
 pub(super) struct Folder {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: PathBuf,
-    is_released: RwLock<bool>,
+    is_released: RecursiveRwLock<bool>,
 }
 
 impl Folder {
     pub(super) fn new(disk: Arc<dyn Disk>, dir: PathBuf) -> Self {
-        Self { disk, dir, is_released: RwLock::new(false) }
+        Self { disk, dir, is_released: RecursiveRwLock::new(false) }
     }
 
     /// Every change of a file holds this guard.
-    pub(super) fn hold(&self) -> io::Result<RwLockReadGuard<'_, bool>> {
-        let is_released = self.is_released.read_recursive();
+    pub(super) fn hold(&self) -> io::Result<RecursiveRwLockReadGuard<'_, bool>> {
+        let is_released = self.is_released.read();
         if *is_released { Err(io::Error::other("it is closed")) } else { Ok(is_released) }
     }
 

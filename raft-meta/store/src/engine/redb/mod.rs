@@ -1,4 +1,4 @@
-//! redb 4, on World's disk, so that the simulator can run it. Every change is a checkpoint: it is synced, and the next
+//! redb 5, on World's disk, so that the simulator can run it. Every change is a checkpoint: it is synced, and the next
 //! start goes on from it, after a crash too (S1). A member gathers changes in front of it (`checkpointing`).
 //!
 //! `folder` has the files, `blocks` their checksums, `pairs` the rows, and `tables` commits and views. This file

@@ -87,7 +87,7 @@ impl Tables {
         }
         if most >= COMPACT_BYTES && bytes < most / 2 {
             tracing::info!(bytes, most, "the state engine gives space back");
-            self.db.compact()?;
+            self.db.compact(redb::CompactionMode::Balanced)?;
             let tx = self.begin()?;
             tx.open_table(SIZE)?.insert((), (bytes, bytes))?;
             tx.commit()?;

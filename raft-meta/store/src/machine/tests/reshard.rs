@@ -81,8 +81,8 @@ fn d6_the_number_changes_with_the_last_ack_and_each_step_may_have_a_new_leader()
     answer(&mut rig, 7..8, true);
     assert_eq!(table(&rig), (3, 3));
     begin(&mut rig, 8);
-    let stored = postcard::to_stdvec(&rig.machine.state.counts).unwrap();
-    let id = postcard::to_stdvec(&ty("Rank")).unwrap();
+    let stored = postcard::to_vec(&rig.machine.state.counts).unwrap();
+    let id = postcard::to_vec(&ty("Rank")).unwrap();
     assert_eq!(stored, [&[1][..], &id, &id, &[4, 8, 1], &id, &[1, 8]].concat(), "the bytes in snapshots");
     answer(&mut rig, 0..3, true);
     refusal(&mut rig, first, "has changed meanwhile");

@@ -158,15 +158,15 @@ fn r24_bytes_behind_the_head_of_a_snapshot_are_refused() {
         file.extend_from_slice(&sum.to_le_bytes());
         Machine::read_from(&mut &file[..])
     };
-    let more = postcard::to_stdvec(&More::default()).unwrap();
+    let more = postcard::to_vec(&More::default()).unwrap();
     assert!(with(&[]).is_ok() && with(&more).is_ok());
-    let outcomes = postcard::to_stdvec(&super::super::members::Outcomes::default()).unwrap();
+    let outcomes = postcard::to_vec(&super::super::members::Outcomes::default()).unwrap();
     assert!(with(&[&more[..], &outcomes].concat()).is_ok());
-    let pins = postcard::to_stdvec(&super::super::pins::Pins::default()).unwrap();
+    let pins = postcard::to_vec(&super::super::pins::Pins::default()).unwrap();
     assert!(with(&[&more[..], &outcomes, &pins].concat()).is_ok());
-    let pending = postcard::to_stdvec(&super::super::members::Pending::default()).unwrap();
+    let pending = postcard::to_vec(&super::super::members::Pending::default()).unwrap();
     assert!(with(&[&more[..], &outcomes, &pins, &pending].concat()).is_ok());
-    let counts = postcard::to_stdvec(&super::super::reshard::ShardCounts::default()).unwrap();
+    let counts = postcard::to_vec(&super::super::reshard::ShardCounts::default()).unwrap();
     let all = [more, outcomes, pins, pending, counts].concat();
     assert!(with(&all).is_ok());
     let error = with(&[&all[..], &[0]].concat()).unwrap_err().to_string();
