@@ -155,6 +155,8 @@ impl Identities {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -168,7 +170,7 @@ mod tests {
             assert_eq!(read(&Identities::parse(&file).unwrap()).unwrap(), "secret");
         }
         for keys in [Identities::parse(&other).unwrap(), Identities::default()] {
-            assert!(matches!(read(&keys), Err(Error::Key(_))));
+            assert_matches!(read(&keys), Err(Error::Key(_)));
         }
         let private = first.lines().last().unwrap();
         assert!(

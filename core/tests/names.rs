@@ -1,5 +1,7 @@
 //! Names from outside are checked once, where they come in, and every refusal says what is wrong.
 
+use std::assert_matches;
+
 use millet_core::{ErrorKind, GrainId, GrainType, Key, KeyKind, Ran, limits};
 
 fn why(refused: Result<Key, ErrorKind>) -> String {
@@ -67,7 +69,7 @@ fn a_type_name_outside_its_alphabet_is_no_such_grain() {
     let long = "t".repeat(limits::TYPE_NAME_BYTES + 1);
     for name in ["", "a b", "spieler/ä", "a\n", long.as_str()] {
         let refused = GrainType::new(name).unwrap_err();
-        assert!(matches!(refused, ErrorKind::NoSuchGrain { .. }), "{name:?}");
+        assert_matches!(refused, ErrorKind::NoSuchGrain { .. }, "{name:?}");
         assert_eq!(refused.ran(), Ran::No);
     }
 }

@@ -1,6 +1,6 @@
 //! The manual's commands that call, describe or drain, run word for word against real nodes. Only the ports differ.
 
-use std::{fs, path::Path, time::Duration};
+use std::{assert_matches, fs, path::Path, time::Duration};
 
 use guide::account::Account;
 use millet::{Node, config::Config};
@@ -88,7 +88,7 @@ async fn the_nodes_of_a_zone_are_drained() {
     until_async("the member sees the drain", async || lists("draining").await, Duration::from_secs(60)).await;
     let nodes = run("milletctl node list").await;
     let draining: Vec<_> = nodes.lines().filter(|line| line.contains("draining")).collect();
-    assert!(matches!(draining[..], [line] if line.starts_with("two")), "{nodes}");
+    assert_matches!(draining[..], [line] if line.starts_with("two"), "{nodes}");
     worker.shutdown().await;
     member.shutdown().await;
 }

@@ -93,6 +93,8 @@ impl Drop for Sent {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::Bytes;
     use futures::FutureExt as _;
     use parking_lot::Mutex;
@@ -124,7 +126,7 @@ mod tests {
         drop(call);
         let (answer, call) = sent(3);
         drop(answer);
-        assert!(matches!(call.now_or_never(), Some(Err(_))));
+        assert_matches!(call.now_or_never(), Some(Err(_)));
         assert_eq!(*given.0.lock(), [2, 3]);
     }
 }

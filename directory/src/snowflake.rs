@@ -136,7 +136,7 @@ impl Sequence {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashSet;
+    use std::{assert_matches, collections::HashSet};
 
     use millet_core::SessionId;
     use proptest::prelude::*;
@@ -166,7 +166,7 @@ mod tests {
         for _ in 1..2 * 4096 {
             ids.next(t, WALL).expect("this millisecond and the next are reserved");
         }
-        assert!(matches!(ids.next(t, WALL), Err(NoId::NotReserved { .. })));
+        assert_matches!(ids.next(t, WALL), Err(NoId::NotReserved { .. }));
         ids.reserved(SessionId(6), WALL + 50);
         assert!(ids.next(t, WALL).is_err(), "another session's reservation does not count");
     }

@@ -1,6 +1,6 @@
 //! What a board in memory writes, its rollbacks, and how a season moves between memory and its tree.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::future::join_all;
 use millet::{PagedTable, Table, prelude::*, testing::*};
@@ -136,7 +136,7 @@ async fn an_update_writes_little_and_shares_its_commit_and_a_rank_reads_nothing(
         .await;
     (0..400).for_each(|n| model.set(&format!("u{}", n * 3), 200 + n));
     assert!(commits.hits().len() <= 2, "{} commits for old and new users", commits.hits().len());
-    assert!(matches!(row_counts(&cluster).await, [0, 0, 0, 9, 3..=4]), "the journal is trimmed");
+    assert_matches!(row_counts(&cluster).await, [0, 0, 0, 9, 3..=4], "the journal is trimmed");
 
     cluster.store_down(true);
     assert_eq!(lines(board.around("u500".into(), 0).await.unwrap()), model.of(&["u500".into()]));

@@ -1,5 +1,7 @@
 //! The parts of Millet's API that a library of grains needs.
 
+use std::assert_matches;
+
 use millet::{prelude::*, testing::*};
 use millet_kit::Code;
 
@@ -33,7 +35,7 @@ async fn a_games_method_passes_on_a_bad_key_and_refuses_as_the_kit_does() {
     let hero = cluster.get::<HeroService>(key("ada"));
     assert_eq!(code(hero.give("ada".into(), gold(0)).await), Code::Invalid);
     let error = hero.give(String::new(), gold(0)).await.unwrap_err();
-    assert!(matches!(&error, CallError::Platform(error) if error.to_string().contains("bad key")), "{error}");
+    assert_matches!(&error, CallError::Platform(error) if error.to_string().contains("bad key"), "{error}");
 }
 
 #[test]

@@ -196,6 +196,8 @@ impl From<Error> for Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -205,6 +207,6 @@ mod tests {
         let limit = refused("53300", "too many");
         assert!(matches!(limit, Error::ConnectionLimit(_)) && limit.is_outage() && !limit.is_fatal());
         assert_eq!(limit.to_string(), "PostgreSQL cannot be used now: too many (SQLSTATE 53300)");
-        assert!(matches!(refused("P0001", "a trigger says (SQLSTATE 53300)"), Error::Down(_)));
+        assert_matches!(refused("P0001", "a trigger says (SQLSTATE 53300)"), Error::Down(_));
     }
 }

@@ -2,6 +2,7 @@
 //! panics, a full mailbox, a tell that is lost.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -118,7 +119,7 @@ async fn r29_every_tell_is_refused_or_runs_once_or_is_counted_as_lost() {
             Err(refused) => break refused,
         }
     };
-    assert!(matches!(refused.kind(), ErrorKind::Overloaded { .. }), "{refused}");
+    assert_matches!(refused.kind(), ErrorKind::Overloaded { .. }, "{refused}");
     assert!((8..100).contains(&taken), "{taken} were taken by a mailbox of 8");
     hooks.gate.add_permits(1000);
     until_async("what was taken runs", async || hooks.noted.load(Ordering::SeqCst) >= taken, LIMIT).await;

@@ -1,6 +1,7 @@
 //! Reminders whose methods fail, panic or are slow; reminders and moves beside other versions; and an operator's handle.
 
 use std::{
+    assert_matches,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -278,10 +279,7 @@ async fn a_slow_method_that_succeeds_is_done() {
 async fn a_pools_worker_is_told_that_it_can_have_no_reminder() {
     let cluster = Cluster::start(1, |node| node.reminders().grain::<Worker>()).await.expect("starts");
     let refused = cluster.get::<WorkerService>(0).set().await;
-    assert!(
-        matches!(&refused, Err(CallError::App(why)) if why.contains("a grain with a key")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Err(CallError::App(why)) if why.contains("a grain with a key"));
 }
 
 #[tokio::test(start_paused = true)]

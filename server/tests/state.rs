@@ -1,6 +1,6 @@
 //! Whole nodes with their state in the cluster's own store, and sharded grains.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use crate::admin::placement::{placement, settled};
 use crate::cluster::{BoardService, Cluster, CounterService, LIMIT, builder, default_timing, settings};
@@ -122,6 +122,6 @@ async fn r25_a_shard_is_opened_in_every_store() {
     let token = Token { epoch, session };
     let late = Write { grain: &grain, slot: "audit", shard, token, version: Version(0) };
     let answer = books.save(late, "late".into()).await;
-    assert!(matches!(answer, Err(StoreError::Fenced { .. })), "{answer:?}");
+    assert_matches!(answer, Err(StoreError::Fenced { .. }));
     node.shutdown().await;
 }

@@ -2,6 +2,7 @@
 //! what a turn knows of its time and name.
 
 use std::{
+    assert_matches,
     sync::{Arc, Barrier},
     time::{Duration, SystemTime},
 };
@@ -139,7 +140,7 @@ async fn r13_an_error_that_a_method_passes_on_says_whether_a_repeat_is_safe() {
         let trader = cluster.node(from).get::<TraderService>(1);
         assert_eq!(trader.give(2, false, 0).await, Ok(()));
         assert_eq!(trader.give(0, false, 0).await, Err(CallError::App(TooPoor)));
-        assert!(matches!(platform(trader.give(1, false, 0).await).kind(), ErrorKind::CallCycle { .. }));
+        assert_matches!(platform(trader.give(1, false, 0).await).kind(), ErrorKind::CallCycle { .. });
         assert_eq!(platform(trader.give(1, true, 0).await).ran(), Ran::Unknown, "it has counted the gift");
         for is_detached in [false, true] {
             assert_eq!(platform(trader.give_twice(is_detached).await).ran(), Ran::Unknown);
@@ -190,7 +191,7 @@ async fn g5_a_ring_through_a_shared_turn_is_found_although_others_have_joined_th
         reader.peek(other).await
     };
     let (written, ..) = tokio::join!(writer.relay(vec![1]), peek_after(20, Some(2)), peek_after(70, None));
-    assert!(matches!(platform(written).kind(), ErrorKind::CallCycle { .. }));
+    assert_matches!(platform(written).kind(), ErrorKind::CallCycle { .. });
 }
 
 /// The turn ends only when the test comes to the gate, which it cannot while the turn is on its stack.

@@ -340,6 +340,8 @@ async fn join<A, B>(a: impl Future<Output = A>, b: impl Future<Output = B>) -> (
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::MemoryStore;
 
@@ -442,6 +444,6 @@ mod tests {
         s.open(&grain(1), "profile", high).await.expect("higher");
         s.oldest_living(SessionId(9));
         let late = s.save(write(&grain(1), low, 0), bytes("late")).await;
-        assert!(matches!(late, Err(StoreError::Fenced { .. })), "{late:?}");
+        assert_matches!(late, Err(StoreError::Fenced { .. }));
     }
 }

@@ -159,6 +159,8 @@ impl Page<Bytes, Bytes> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -176,6 +178,6 @@ mod tests {
         }
         assert!(Page::decode(Bytes::new()).is_err());
         let large = Page::last(vec![Bytes::from(vec![0; limits::MESSAGE_BYTES])]);
-        assert!(matches!(large.encode(), Err(ErrorKind::TooLarge { .. })));
+        assert_matches!(large.encode(), Err(ErrorKind::TooLarge { .. }));
     }
 }

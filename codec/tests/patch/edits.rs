@@ -1,6 +1,6 @@
 //! A reader's value equals the writer's, and bad input is an error.
 
-use std::path::Path;
+use std::{assert_matches, path::Path};
 
 use millet_codec::{
     json::Form,
@@ -115,7 +115,7 @@ fn damaged_bytes_give_an_error_or_a_value_that_works() {
 fn limits_hold_for_json_and_for_what_patches_add() {
     let nested = |depth| Value::from_json(&("[".repeat(depth) + &"]".repeat(depth)));
     assert_eq!(nested(MAX_DEPTH + 1), Err(Error::TooDeep));
-    assert!(matches!(Value::from_json("[1] 2"), Err(Error::Json(_))));
+    assert_matches!(Value::from_json("[1] 2"), Err(Error::Json(_)));
     assert_eq!(Value::from_json(&format!("\"{}\"", "a".repeat(MAX_BYTES))), Err(Error::TooLarge));
 
     let (empty, insert) = (nested(1).unwrap(), |item: Value| [&[0xb1, 0xa1], item.snapshot()].concat());
@@ -126,6 +126,6 @@ fn limits_hold_for_json_and_for_what_patches_add() {
     let huge_count = [0xb1, 0xaf, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
     let twice_the_key = [0x74, 0x50, 0, 0x50, 0];
     for bytes in [&huge_count[..], &twice_the_key, &[0xb1; 10_000], &[0x88; 20], &[0, 0]] {
-        assert!(matches!(empty.apply(bytes), Err(Error::Malformed(_))));
+        assert_matches!(empty.apply(bytes), Err(Error::Malformed(_)));
     }
 }

@@ -137,13 +137,19 @@ fn package(whole: &[u8]) -> String {
     let modules =
         entries.filter_map(|(entry, to)| Some((entry.clone(), to.pointer("/import/default")?.clone())));
     package["exports"] = Map::from_iter(modules).into();
-    package["devDependencies"] = pick(&whole["devDependencies"], &["@types/react", "typescript"]);
+    package["devDependencies"] = pick(&whole["devDependencies"], &["@types/react"]);
+    // The SDK has the compiler under an alias, because its linter needs an older one under the name `typescript`.
+    let compiler = whole["devDependencies"]["@typescript/native"].as_str();
+    package["devDependencies"]["typescript"] =
+        compiler.and_then(|it| it.strip_prefix("npm:typescript@")).into();
     package["scripts"] = json!({ "prepare": "tsc --emitDeclarationOnly false" });
     format!("{package:#}\n")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -173,7 +179,7 @@ mod tests {
 
         assert!(install(false).is_err_and(|trouble| trouble.exit == Exit::Conflict) && is_mine(&changed));
         let notes = install(true).unwrap().notes;
-        assert!(matches!(&notes[..], [note] if note.contains("old.gd is no part")), "{notes:?}");
+        assert_matches!(&notes[..], [note] if note.contains("old.gd is no part"), "{notes:?}");
         assert_eq!([changed, old, id].map(|file| is_mine(&file)), [false, true, true]);
     }
 

@@ -1,6 +1,6 @@
 //! The grain of a job, under crashes. The clock is the test's.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use millet::{
     Key, KeyKind, NodeBuilder,
@@ -95,7 +95,7 @@ async fn a_job_waits_for_its_whole_list_and_pauses_itself_after_too_many_failure
     for wrong in
         [part(21..50), ListPart { offset: 20, ..part(19..21) }, ListPart { offset: 0, ..part(60..70) }]
     {
-        assert!(matches!(start(wrong).await, Err(CallError::App(_))));
+        assert_matches!(start(wrong).await, Err(CallError::App(_)));
     }
     assert_eq!(start(part(10..50)).await.unwrap().state, State::Running);
     let paused = settled(&job).await;

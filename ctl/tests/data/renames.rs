@@ -1,5 +1,7 @@
 //! A type that gets messages under its new name before its data has moved, with the real `milletctl` on real nodes.
 
+use std::assert_matches;
+
 use millet::{ErrorKind, all::*};
 use millet_testkit::{until_async, until_ok};
 
@@ -59,8 +61,7 @@ async fn d4_the_messages_of_a_renamed_type_wait_until_its_data_has_moved() {
     }
     until_coins(&realm, 2, 10).await;
     let error = realm.nodes[1].get::<GuildService>(1).add(1).await.expect_err("it has not moved");
-    assert!(
-        matches!(&error, CallError::Platform(error) if matches!(error.kind(), ErrorKind::Unavailable { .. })),
+    assert_matches!(&error, CallError::Platform(error) if matches!(error.kind(), ErrorKind::Unavailable { .. }),
         "{error}"
     );
     realm.run("inbox show game.Guild/1", 0, "due").await;

@@ -1,6 +1,7 @@
 //! When the right to run a grain is given out, and when it ends.
 
 use std::{
+    assert_matches,
     pin::pin,
     sync::{Arc, atomic::Ordering},
     task::Poll,
@@ -33,7 +34,7 @@ async fn r2_whoever_has_a_shard_has_fenced_its_earlier_owners() {
     let grant = Grant { index: claim.grant.index - 1, ..claim.grant };
     let earlier = Token { epoch: Epoch { grant, activation: 1 }, session: claim.session.id() };
     let loaded = world.shard_store.load(&gm(), "main", ShardId(0), earlier).await;
-    assert!(matches!(loaded, Err(StoreError::Fenced { .. })), "{loaded:?}");
+    assert_matches!(loaded, Err(StoreError::Fenced { .. }));
 }
 
 #[tokio::test(start_paused = true)]
@@ -69,7 +70,7 @@ async fn a_claim_in_one_step_is_the_claim_of_two_steps() {
     let is_shared = async || (1..64).contains(&claimed_of_64(world.clock.boottime()));
     until_async("node 1 has some shards", is_shared, Duration::from_secs(30)).await;
     let now = world.clock.boottime();
-    assert!(matches!(here.claim_if_here(&player(1), now), ShardClaim::Undecided));
+    assert_matches!(here.claim_if_here(&player(1), now), ShardClaim::Undecided);
     assert_eq!(claimed_of_64(now.after(TTL)), 0, "frozen by then");
     reopen_shards(&world);
     assert_eq!(claimed_of_64(now), 0, "not open yet");
@@ -131,7 +132,7 @@ async fn r30_a_leaving_node_gives_back_a_lease_that_it_never_heard_of() {
     let (node, grain) = (world.node(1), player(1));
     node.link.acquire(&grain, node.session()).await.expect("granted");
     node.directory.depart();
-    assert!(matches!(node.directory.claim(&grain).await, Err(ErrorKind::Moved { .. })));
+    assert_matches!(node.directory.claim(&grain).await, Err(ErrorKind::Moved { .. }));
     until_async("it is free", async || matches!(node.directory.owner(&grain).await, Ok(None)), SOON).await;
 }
 
@@ -147,7 +148,7 @@ async fn a_move_is_repeated_ever_more_slowly_until_its_session_ends() {
     let tries = node.link.moves.load(Ordering::Relaxed);
     assert!((40..70).contains(&tries), "{tries}");
     node.directory.on_keeper_event(KeeperEvent::Ended(node.session()));
-    assert!(matches!(moved.await, HandedTo::Unknown(why) if why.contains("session ended")));
+    assert_matches!(moved.await, HandedTo::Unknown(why) if why.contains("session ended"));
 }
 
 /// A grant that was given up is barred while an older acquire may be answered. One that was dropped never will be.

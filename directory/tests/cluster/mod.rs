@@ -6,7 +6,7 @@ mod claims;
 mod leaving;
 mod world;
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{assert_matches, sync::atomic::Ordering, time::Duration};
 
 use millet_core::{Clock, ErrorKind, GrainId, Outcome, SessionId};
 use millet_directory::{HandedTo, KeeperEvent, Meta, Owners};
@@ -216,7 +216,7 @@ async fn r12_a_waiting_call_ends_with_the_session_of_its_sender() {
             pass(Duration::from_millis(500)).await;
             world.store.apply(Command::Batch(vec![Op::Close { session: mine }]));
         });
-    assert!(matches!(kind(outcome), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(outcome), ErrorKind::Unavailable { .. });
     assert!(world.clock.boottime().since(start) < TTL, "it does not wait for the other node's end");
     until_async(
         "node 1 has its next session",
@@ -225,7 +225,7 @@ async fn r12_a_waiting_call_ends_with_the_session_of_its_sender() {
     )
     .await;
     let late = world.call_as(1, &player(2), SOON, Some(mine)).await;
-    assert!(matches!(kind(late), ErrorKind::Unavailable { .. }), "its turn would run for a dead sender");
+    assert_matches!(kind(late), ErrorKind::Unavailable { .. }, "its turn would run for a dead sender");
 }
 
 /// Requests arrive, answers do not: the node must freeze, and the store must end its session (R22).
@@ -308,7 +308,7 @@ async fn r23_a_lease_moved_to_a_dead_session_is_free() {
     let claim = world.node(1).residents.claim_of(&player(1)).expect("active");
     let handed = world.node(1).residents.hand(&player(1), SessionId(999_999));
     let again = world.node(1).directory.move_to(&player(1), &claim, world.node(2).session());
-    assert!(matches!(again.await, HandedTo::Unknown(_)));
+    assert_matches!(again.await, HandedTo::Unknown(_));
     assert_eq!(handed.await, HandedTo::Nobody);
     assert_eq!(World::by(&world.call(2, &player(1)).await), 2);
 }
@@ -402,13 +402,13 @@ async fn r13_only_what_surely_did_not_run_is_sent_again() {
 async fn bad_calls_are_refused_with_a_reason() {
     let world = World::new(1).await;
     let late = world.call_within(1, &player(1), Duration::ZERO).await;
-    assert!(matches!(kind(late), ErrorKind::DeadlineExceeded { .. }));
+    assert_matches!(kind(late), ErrorKind::DeadlineExceeded { .. });
     assert_eq!(world.node(1).residents.dispatched.load(Ordering::Relaxed), 0);
     let nobody = GrainId::new(millet_core::GrainType::new("t.Nobody").unwrap(), 1u64);
     let ErrorKind::NoSuchGrain { known, .. } = kind(world.call(1, &nobody).await) else { panic!("typed") };
     assert!(known.contains("t.Player"), "{known}");
     let text = GrainId::new(player(1).ty, millet_core::Key::text("42").unwrap());
-    assert!(matches!(kind(world.call(1, &text).await), ErrorKind::BadKey { .. }), "R32");
+    assert_matches!(kind(world.call(1, &text).await), ErrorKind::BadKey { .. }, "R32");
 }
 
 /// G1c: an ended session is refused at once, a living one accepted, one that is news is waited for.

@@ -1,5 +1,7 @@
 //! The view never goes back, and who is missing from a resync has ended (R8, R17).
 
+use std::assert_matches;
+
 use millet_core::{
     GrainType, Grant, KeyKind, NodeId, Revision, SessionId, ShardId,
     model::{
@@ -53,7 +55,7 @@ fn r8_the_view_never_goes_back() {
 fn r17_unknown_means_ended_only_up_to_the_revision() {
     let mut view = View::default();
     view.apply(&event(7, vec![Change::Session(session(7))]));
-    assert!(matches!(view.session_state(SessionId(7)), Liveness::Alive(_)));
+    assert_matches!(view.session_state(SessionId(7)), Liveness::Alive(_));
     assert_eq!(view.session_state(SessionId(6)), Liveness::Ended);
     assert_eq!(view.session_state(SessionId(8)), Liveness::Newer);
     view.apply(&Watched::Progress(Revision(8)));

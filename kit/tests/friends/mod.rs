@@ -4,7 +4,7 @@ mod cost;
 mod presence;
 mod search;
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::join;
 use millet::{NodeBuilder, testing::*};
@@ -101,7 +101,7 @@ async fn crossing_requests_make_one_friendship() {
     let (ada, bob) = (enrolled(&cluster, "ada").await, enrolled(&cluster, "bob").await);
     cluster.slow_store(Duration::from_millis(20));
     let (first, second) = join!(ada.request("bob".into()), bob.request("ada".into()));
-    assert!(matches!((first.unwrap(), second.unwrap()), (Sent, Friend) | (Friend, Sent)));
+    assert_matches!((first.unwrap(), second.unwrap()), (Sent, Friend) | (Friend, Sent));
     assert_eq!(sides(&cluster).await, [Some(Friend); 2]);
 }
 

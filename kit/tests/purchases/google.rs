@@ -1,6 +1,6 @@
 //! Purchases against a local server that answers as Google documents it for its token endpoint and Play's API.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use millet::{CallError, all::CallResult, testing::*};
 use millet_kit::{
@@ -48,10 +48,10 @@ async fn only_a_paid_token_counts_and_an_outage_refuses_none() {
     assert!(play.server.seen().is_empty());
     for fault in [("/token", 400), ("t1", 403), ("t1", 429), ("t1", 503), ("t1", 0)] {
         play.books().faults.push(fault);
-        assert!(matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_))), "{fault:?}");
+        assert_matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_)), "{fault:?}");
     }
     play.books().faults = vec![("t1", 200); 2];
-    assert!(matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_))));
+    assert_matches!(buy(&cluster, "ada", "t1").await, Err(CallError::Platform(_)));
     assert_eq!(code(buy(&cluster, "ada", "t1").await), Code::Forbidden);
     let cases = [
         (json!({ "purchaseState": 1 }), Code::Conflict),

@@ -1,6 +1,9 @@
 //! What support sees of refused purchases and can do about them, and permits for a shop's review.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::{
+    assert_matches,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use millet::{CallError, testing::*};
 use millet_kit::{
@@ -85,7 +88,7 @@ async fn the_studios_mistakes_are_told_from_forgeries_and_reach_the_desk() {
     play.books().reason = "applicationNotFound";
     play.books().faults.push(("t1", 404));
     let answer = ada.google("gold_200".into(), "t1".into()).await;
-    assert!(matches!(answer, Err(CallError::Platform(_))), "the client must retry: {answer:?}");
+    assert_matches!(answer, Err(CallError::Platform(_)), "the client must retry: {answer:?}");
     assert!(refused(&cluster, "setup").await.message.contains("package name"));
 
     for _ in 0..2 {

@@ -51,6 +51,8 @@ pub(crate) fn overloaded(what: &str) -> ErrorKind {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -63,7 +65,7 @@ mod tests {
         assert_eq!(all.available_permits(), SMALL_BYTES);
         let mut second = Reservation::of(&all);
         assert_eq!(second.hold(SMALL_BYTES), Ok(()), "a small one needs none");
-        assert!(matches!(second.hold(SMALL_BYTES + 1), Err(ErrorKind::Overloaded { .. })));
+        assert_matches!(second.hold(SMALL_BYTES + 1), Err(ErrorKind::Overloaded { .. }));
         drop(first);
         assert_eq!(second.hold(SMALL_BYTES + 1), Ok(()));
     }

@@ -118,6 +118,8 @@ fn hash(parts: [&[u8]; 4]) -> RequestId {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const SEVEN: (&str, &str) = (REQUEST, "00000000000000000000000000000007");
@@ -136,7 +138,7 @@ mod tests {
         assert_eq!(key("order 1"), Ok(Some(RequestId(0x6d29_9546_aa6d_2540_b4da_4670_1c29_ab68))));
         assert_eq!(key(r#""é \"a\" \\""#).unwrap(), key(r#"é "a" \"#).unwrap());
         for bad in ["", r#""""#, "\"", r#""a"b"#, r#""a\n""#, r#""a\""#, &"x".repeat(256)] {
-            assert!(matches!(key(bad), Err(ErrorKind::BadArgument { .. })), "{bad}");
+            assert_matches!(key(bad), Err(ErrorKind::BadArgument { .. }), "{bad}");
         }
         assert!(read(Ids::Once, 1, &[(IDEMPOTENCY_KEY, "a"), SEVEN]).is_err());
     }

@@ -269,6 +269,8 @@ impl<IO: Connected> Connected for Prompt<IO> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
@@ -396,8 +398,7 @@ mod tests {
         for (head, is_whole) in [("\r\n\r\r\n\r\n", true), ("\na: b\n\n", true), ("\r\n\r\r\n", false)] {
             let (_client, mut server, _) = get();
             assert_eq!(server.check(format!("GET / HTTP/1.1{head}").as_bytes()), Ok(()));
-            assert!(
-                matches!(server.version, HttpVersion::Http1 { ended, .. } if ended == is_whole),
+            assert_matches!(server.version, HttpVersion::Http1 { ended, .. } if ended == is_whole,
                 "{head:?}"
             );
         }

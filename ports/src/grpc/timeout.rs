@@ -67,6 +67,8 @@ pub fn for_answer(caller: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -98,7 +100,7 @@ mod tests {
         let headers = |v: &str| {
             HeaderMap::from_iter([(http::HeaderName::from_static("grpc-timeout"), v.parse().expect("ascii"))])
         };
-        assert!(matches!(of(&headers("soon")), Err(ErrorKind::BadArgument { .. })));
+        assert_matches!(of(&headers("soon")), Err(ErrorKind::BadArgument { .. }));
         assert_eq!(of(&headers("9H")), Ok(limits::MAX_DEADLINE));
         assert_eq!(of(&HeaderMap::new()), Ok(limits::DEFAULT_DEADLINE));
     }

@@ -1,7 +1,7 @@
 //! Millet's own client against the gateway over a real socket: typed errors survive, fail-over happens
 //! only when nothing was sent, JSON goes both ways.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use bytes::Bytes;
 use millet_client::Client;
@@ -121,7 +121,7 @@ fn text_key(kind: &str, count: usize) -> millet_core::Key {
 async fn a_key_of_the_wrong_kind_is_refused_before_it_leaves() {
     let gateway = Gateway::start().await;
     let error = platform(gateway.client().call::<Say>(7u64, Bytes::new(), SOON).await);
-    assert!(matches!(error.kind(), ErrorKind::BadKey { .. }), "{error}");
+    assert_matches!(error.kind(), ErrorKind::BadKey { .. }, "{error}");
     assert_eq!(gateway.fake.count(), 0);
 }
 
@@ -140,7 +140,7 @@ async fn without_any_reachable_endpoint_nothing_ran_and_each_is_named() {
     let address = closed_address();
     let client = Client::connect([&address]).expect("an address");
     let error = platform(client.call::<Say>(text("a"), Bytes::new(), SOON).await);
-    assert!(matches!(error.kind(), ErrorKind::Unavailable { what } if what.contains(&address)), "{error}");
+    assert_matches!(error.kind(), ErrorKind::Unavailable { what } if what.contains(&address), "{error}");
     assert_eq!(error.ran(), Ran::No);
 }
 
@@ -189,7 +189,7 @@ async fn calls_under_way_are_bounded_and_waiting_sends_nothing() {
     };
     millet_testkit::until_async("the first call arrives", async || gateway.fake.count() == 1, SOON).await;
     let error = platform(client.call::<Say>(text("a"), Bytes::new(), Duration::from_millis(100)).await);
-    assert!(matches!(error.kind(), ErrorKind::DeadlineExceeded { .. }), "{error}");
+    assert_matches!(error.kind(), ErrorKind::DeadlineExceeded { .. }, "{error}");
     assert_eq!(gateway.fake.count(), 1);
     first.abort();
 }

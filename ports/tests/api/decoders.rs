@@ -1,7 +1,7 @@
 //! Whatever a caller from outside sends to the dynamic service: headers, framing, protobuf, MessagePack,
 //! JSON. Every request is answered, none panics, and what reaches a grain is within the limits.
 
-use std::{sync::Arc, time::Instant};
+use std::{assert_matches, sync::Arc, time::Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -150,7 +150,7 @@ fn deep_json_is_refused() {
             ["[".repeat(100_000), format!("{{\"who\":{}", "[".repeat(100_000)), "{\"spot\":".repeat(50_000)]
         {
             let outcome = caller.call(JsonCall { service, key, method, args: &args, timeout }).now_or_never();
-            assert!(matches!(outcome, Some(Err(CallError::Platform(_)))), "{service} took it");
+            assert_matches!(outcome, Some(Err(CallError::Platform(_))), "{service} took it");
         }
     }
 }

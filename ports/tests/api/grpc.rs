@@ -1,7 +1,7 @@
 //! Plain gRPC against the dynamic service over a real socket: the table of bad inputs, deadlines,
 //! reflection, health.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{assert_matches, sync::atomic::Ordering, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{Key, MethodId, RequestId, limits};
@@ -311,10 +311,9 @@ async fn reflection_lists_every_contract_first_interface_in_both_versions() {
     let mut answers =
         client.server_reflection_info(tokio_stream::once(ask)).await.expect("answers").into_inner();
     let answer = answers.message().await.expect("no error").expect("one answer");
-    assert!(matches!(
+    assert_matches!(
         answer.message_response,
-        Some(v1alpha::server_reflection_response::MessageResponse::FileDescriptorResponse(f)) if !f.file_descriptor_proto.is_empty()
-    ));
+        Some(v1alpha::server_reflection_response::MessageResponse::FileDescriptorResponse(f)) if !f.file_descriptor_proto.is_empty());
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Servers that crash, and replicas that take over.
 
+use std::assert_matches;
+
 use millet_core::store::{Severity, StateStore as _, StoreError};
 use millet_postgres::check;
 use millet_test_postgres::{Replication, Server, url_of};
@@ -22,7 +24,7 @@ async fn p10_only_what_the_replica_has_is_acknowledged_and_a_failover_keeps_it()
         let store = store.clone();
         let save = tokio::spawn(async move { commit(&store, part(1, 5, 1, "b")).await });
         primary.until(&format!("select pg_{end}_backend(pid) from pg_stat_activity where wait_event = 'SyncRep' and usename = 'millet'"));
-        assert!(matches!(save.await.unwrap(), Err(StoreError::Unknown(_))), "P10 is broken");
+        assert_matches!(save.await.unwrap(), Err(StoreError::Unknown(_)), "P10 is broken");
     }
     assert!(!store.stats().is_up, "no write is confirmed");
     assert_eq!(verdict(&store, "replication").await, Some(Severity::Error));
@@ -69,7 +71,7 @@ async fn p6_an_asynchronous_failover_is_told_and_ends_what_was_open() {
     assert_eq!(verdict(&owner, "loss").await, Some(Severity::Error));
     // An activation of before, and the shard's last owner, whose fence the replica never got.
     for answer in [commit(&owner, part(2, 9, 0, "x")).await, commit(&store(&url), part(1, 5, 1, "x")).await] {
-        assert!(matches!(answer, Err(StoreError::Fenced { .. })), "P6 is broken: {answer:?}");
+        assert_matches!(answer, Err(StoreError::Fenced { .. }), "P6 is broken: {answer:?}");
     }
     assert_eq!(owner.load(&grain(1), "wallet", SHARD, token(10)).await.unwrap().value.unwrap(), "kept");
     commit(&owner, part(1, 10, 1, "new")).await.unwrap();

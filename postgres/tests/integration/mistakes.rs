@@ -1,6 +1,6 @@
 //! What a wrong URL, password, certificate, schema or cluster gets.
 
-use std::{path::Path, sync::Arc};
+use std::{assert_matches, path::Path, sync::Arc};
 
 use millet_core::{
     MemoryStore, SessionId,
@@ -103,8 +103,9 @@ async fn each_mistake_has_its_own_error() {
         (&url, "sslmode=verify-full", false),
     ] {
         let answer = tried(url, query).await;
-        assert!(
-            matches!((&answer, is_good), (Ok(()), true) | (Err(Error::Certificate(_)), false)),
+        assert_matches!(
+            (&answer, is_good),
+            (Ok(()), true) | (Err(Error::Certificate(_)), false),
             "{query}: {answer:?}"
         );
     }

@@ -95,6 +95,8 @@ pub(crate) fn joint(group: &str, now: &[(u64, bool)], then: &[(u64, bool)]) -> R
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn voters(answers: &[bool]) -> Vec<(u64, bool)> {
@@ -107,7 +109,7 @@ mod tests {
             panic!("two voters, one of them silent")
         };
         assert!(why.contains("has 2 voters, of which 2 must answer and 1 do (silent: 3)"), "{why}");
-        assert!(matches!(removal("meta", &voters(&[true]), 1), Err(Refusal::Impossible(_))));
+        assert_matches!(removal("meta", &voters(&[true]), 1), Err(Refusal::Impossible(_)));
     }
 
     #[test]
@@ -117,10 +119,7 @@ mod tests {
         };
         assert!(why.contains("3 voters, 3 answer, 2 must: it bears the loss of 1"), "{why}");
         assert!(why.contains("it has 2, 2 answer, 2 must: it bears the loss of 0"), "{why}");
-        assert!(
-            matches!(removal("meta", &voters(&[true, true]), 2), Err(Refusal::Unwise(_))),
-            "one disk left"
-        );
+        assert_matches!(removal("meta", &voters(&[true, true]), 2), Err(Refusal::Unwise(_)), "one disk left");
     }
 
     #[test]

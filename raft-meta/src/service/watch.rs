@@ -170,6 +170,8 @@ impl Watcher {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::Bytes;
     use futures::FutureExt;
     use millet_core::{
@@ -221,7 +223,7 @@ mod tests {
         apply(&mut behind, 2, &open(7));
         let mut stream = watch(behind.machine(), progress.clone(), Revision(1), news());
         let Ok(Watched::Event(e)) = next(&mut stream).await else { panic!("the session that opened") };
-        assert!(matches!(&e.changes[..], [Change::Session(s)] if s.id.0 == 2), "{e:?}");
+        assert_matches!(&e.changes[..], [Change::Session(s)] if s.id.0 == 2, "{e:?}");
         let (mut ahead, _) = made();
         apply(&mut ahead, 5, &open(8));
         let (mut source, mut content) = (ahead.snapshot().unwrap(), Vec::new());
@@ -249,7 +251,7 @@ mod tests {
         assert!(stream.next().now_or_never().is_none());
         apply(&mut meta, 5, &open(7));
         let began = Instant::now();
-        assert!(matches!(next(&mut stream).await, Ok(Watched::Event(e)) if e.revision == Revision(5)));
+        assert_matches!(next(&mut stream).await, Ok(Watched::Event(e)) if e.revision == Revision(5));
         assert_eq!(began.elapsed(), Duration::ZERO);
     }
 

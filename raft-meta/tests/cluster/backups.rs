@@ -3,6 +3,7 @@
 mod broken;
 
 use std::{
+    assert_matches,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -161,16 +162,16 @@ async fn r16_holds(
             version: kept[3].version,
         };
         let fenced = store.save(write(held.session), Bytes::from_static(b"old")).await;
-        assert!(matches!(fenced, Err(StoreError::Fenced { .. })), "{fenced:?}");
+        assert_matches!(fenced, Err(StoreError::Fenced { .. }));
         let ended = store.save(write(old_session), Bytes::from_static(b"old")).await;
-        assert!(matches!(ended, Err(StoreError::SessionEnded(s)) if s == old_session), "{ended:?}");
+        assert_matches!(ended, Err(StoreError::SessionEnded(s)) if s == old_session);
     }
     // Also for types that had no row: the old cluster went on granting after the copy was made.
     let rank = GrainType::new("realm.Rank").unwrap();
     for index in [5, 1 << 40] {
         let old = Grant { generation: 1, index };
         let fenced = store.open_shard(&rank, ShardId(1), old, held.session).await;
-        assert!(matches!(fenced, Err(StoreError::Fenced { .. })), "{fenced:?}");
+        assert_matches!(fenced, Err(StoreError::Fenced { .. }));
     }
     for (n, kept) in (0..).zip(kept) {
         let found = store.open(&player(n), "main", token(made.generation, granted.index, held.session)).await;
@@ -183,8 +184,7 @@ async fn r16_holds(
     // Whoever still names the old cluster is told so.
     let options = millet_raft_meta::client::ClientOptions { cluster: old.to_owned(), ..new.options() };
     let refused = millet_raft_meta::client::MetaClient::new(&options).status().await.unwrap_err();
-    assert!(
-        matches!(&refused, MetaError::Refused(why) if why.contains(old) && why.contains(&made.cluster)),
+    assert_matches!(&refused, MetaError::Refused(why) if why.contains(old) && why.contains(&made.cluster),
         "{refused}"
     );
 }

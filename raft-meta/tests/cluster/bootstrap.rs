@@ -1,6 +1,6 @@
 //! Making a cluster, and the refusals around it.
 
-use std::{path::Path, time::Duration};
+use std::{assert_matches, path::Path, time::Duration};
 
 use millet_raft_meta::{Member, MemberError, client::MetaClient};
 use xxhash_rust::xxh3::xxh3_64;
@@ -90,7 +90,7 @@ async fn init_with_an_unreachable_founder_changes_nothing() {
     let node = Node::start(dir.path().to_owned(), "127.0.0.1:0", &Settings::default()).await;
     let list = [node.addr.clone(), "127.0.0.1:1".to_owned()];
     let failed = node.member.init(&list).await.unwrap_err();
-    assert!(matches!(&failed, MemberError::Unavailable(text) if text.contains("127.0.0.1:1")), "{failed}");
+    assert_matches!(&failed, MemberError::Unavailable(text) if text.contains("127.0.0.1:1"), "{failed}");
     assert_eq!(node.member.membership(), None);
     node.stop().await;
 }

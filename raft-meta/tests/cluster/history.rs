@@ -1,7 +1,10 @@
 //! What members tell of the past, and what an administrator has the leader do: over real sockets, asked of
 //! every member.
 
-use std::time::{Duration, Instant};
+use std::{
+    assert_matches,
+    time::{Duration, Instant},
+};
 
 use millet_core::{
     GrainType, Grant, Revision, SessionId, ShardId,
@@ -117,7 +120,7 @@ async fn r18_an_evicted_session_ends_when_its_time_is_over() {
     };
     until_async("the follower tells of the end", told, LIMIT).await;
     let again = steer(&cluster, follower).evict(out.session, false).await;
-    assert!(matches!(&again, Err(MetaError::Refused(why)) if why.contains("has ended")), "{again:?}");
+    assert_matches!(&again, Err(MetaError::Refused(why)) if why.contains("has ended"));
     cluster.end().await;
 }
 

@@ -1,6 +1,6 @@
 //! The requests that save an activation rounds: all states and first rows at once, also together with the lease.
 
-use std::{sync::Arc, time::Duration};
+use std::{assert_matches, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -126,7 +126,7 @@ async fn r2_opens_that_go_with_a_lease_use_its_grant_and_fence_no_other_holder()
     let (grain, used, grant) = until_ok("the opens have waited for their lease", together, LIMIT).await;
     assert_eq!(used, grant);
     let token = |activation| Token { epoch: Epoch { grant, activation }, session: holder };
-    assert!(matches!(save(&store, &grain, token(2), 0).await, Err(StoreError::Fenced { .. })));
+    assert_matches!(save(&store, &grain, token(2), 0).await, Err(StoreError::Fenced { .. }));
 
     assert_eq!(early(&grain, other, 9).await.states, []);
     assert_eq!(save(&store, &grain, token(3), 0).await, Ok(Version(1)));
@@ -140,7 +140,7 @@ async fn a_client_beside_the_leader_needs_no_connection() {
     let (mut options, closed_port) = (cluster.options(), free_addresses(1).remove(0));
     options.dial = Dial::new(move |_| dial().channel(&closed_port));
     let (meta, store) = (MetaClient::beside(&options, own.clone()), StateClient::beside(&options, own));
-    assert!(matches!(meta.acquire(&player(1), session).await, Ok(Acquired::Granted(_))));
+    assert_matches!(meta.acquire(&player(1), session).await, Ok(Acquired::Granted(_)));
     assert_eq!(save(&store, &player(1), token(session, 5), 0).await, Ok(Version(1)));
     cluster.end().await;
 }

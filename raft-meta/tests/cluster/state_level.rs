@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 use std::{
+    assert_matches,
     path::Path,
     sync::{
         Arc,
@@ -96,7 +97,7 @@ async fn r24_commits_seals_and_the_quota_wait_until_every_member_knows_them() {
         for answer in
             [through(addr).commit(commit.clone()).await, through(addr).seal("db", false).await.map(drop)]
         {
-            assert!(matches!(answer, Err(StoreError::Unsupported(_))), "{answer:?}");
+            assert_matches!(answer, Err(StoreError::Unsupported(_)));
         }
     }
 

@@ -1,7 +1,7 @@
 //! The state store over the wire: the conformance suite, the quota, older clients, and what a lost quorum
 //! answers.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
@@ -207,7 +207,7 @@ async fn a_full_or_sealed_store_refuses_new_and_old_clients_for_certain() {
     let (code, text) = old_client(&values[..1]).await.unwrap_err();
     assert!(code == certain && text.contains("node.state_quota_bytes"), "{code}: {text}");
     let mixed = old_client(&values).await.unwrap();
-    assert!(matches!(mixed[..], [Err(StoreError::Version { .. }), Ok(_)]), "{mixed:?}");
+    assert_matches!(mixed[..], [Err(StoreError::Version { .. }), Ok(_)], "{mixed:?}");
     store.seal("", false).await.expect_err("it names no database");
     store.seal("db", false).await.unwrap();
     assert_eq!(old_client(&values).await, Err((certain, StoreError::Moved("db".into()).to_string())));

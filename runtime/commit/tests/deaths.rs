@@ -1,6 +1,6 @@
 //! Messages that end their process (T17).
 
-use std::{env, fs, path::Path, time::Duration};
+use std::{assert_matches, env, fs, path::Path, time::Duration};
 
 use millet::{
     Node,
@@ -49,7 +49,7 @@ async fn t17_a_message_that_ends_its_process_is_parked_and_no_sound_one_is() {
         let deaths = supervise(&mut stage, 150).await;
         let parked = stage.parked(2).await;
         assert!((1..=6).contains(&deaths), "{deaths} deaths by {deadly:?}");
-        assert!(matches!(&parked[..], [why] if why.contains("deaths of nodes")), "{parked:?} by {deadly:?}");
+        assert_matches!(&parked[..], [why] if why.contains("deaths of nodes"), "{parked:?} by {deadly:?}");
         assert_eq!(stage.log(2).await, [1, 2]);
         for key in 10..16 {
             assert_eq!(stage.log(key).await, [1], "{:?} beside {deadly:?}", stage.parked(key).await);
@@ -125,7 +125,7 @@ fn t17_three_real_nodes_die_at_most_six_times_and_name_the_message() {
     let log = fs::read_to_string(&log).unwrap();
     assert!((1..=6).contains(&deaths), "{deaths} deaths:\n{log}");
     let parked = Vec::from_iter(log.lines().filter(|line| line.contains("a message was parked")));
-    assert!(matches!(parked[..], [line] if line.contains("test.Script/2")), "{log}");
+    assert_matches!(parked[..], [line] if line.contains("test.Script/2"), "{log}");
     println!("{deaths} deaths; {parked:?}");
 }
 

@@ -1,6 +1,6 @@
 //! Every kind of turn, seen and refused.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{assert_matches, io, sync::Arc, time::Duration};
 
 use millet::{
     hooks::{Denial, End, Turn, TurnHook},
@@ -175,7 +175,7 @@ async fn a_denial_stops_every_kind_of_turn_and_hides_a_stored_answer() {
     guest.tell::<purse::Add>(purse::AddArgs { coins: 1 }).unwrap();
     guest.redeem(5).await.unwrap_err();
     assert_eq!(seen.take().await, ["1.add Call Denied 0", "1.add Tell Denied 0", "1.redeem Call Denied 0"]);
-    assert!(matches!(tokio::join!(purse.peek(1), guest.peek(0)), (Ok(5), Err(_))));
+    assert_matches!(tokio::join!(purse.peek(1), guest.peek(0)), (Ok(5), Err(_)));
     assert_eq!(seen.take().await, ["1.peek Call Denied 0", "1.peek Call Done 1"]);
     for receipt in [8, 7] {
         assert!(guest.join(receipt).await.is_err(), "receipt {receipt}");
@@ -228,5 +228,5 @@ async fn slow_turns_are_logged_once_in_ten_seconds() {
     purse.tell::<purse::Peek>(purse::PeekArgs { seconds: 3600 }).unwrap();
     purse.add(1).await.unwrap_err();
     let lines = logged.take().await;
-    assert!(matches!(&lines[..], [one] if one.contains("running=true skipped=2")), "{lines:?}");
+    assert_matches!(&lines[..], [one] if one.contains("running=true skipped=2"), "{lines:?}");
 }

@@ -1,5 +1,7 @@
 //! Transactions that free a contested grain before their commit is stored. All times are simulated.
 
+use std::assert_matches;
+
 use futures::future::join_all;
 use millet::{
     CallError, Ran,
@@ -134,7 +136,7 @@ async fn q2_a_grain_that_was_released_on_a_commit_in_doubt_ends_and_fences_it() 
     let trap = stage.cluster.inject(of(1), StoreFault::TimeOut);
     let (heard, log) = join!(stage.lead(1), after(50, stage.log(1)));
     assert_eq!((heard.unwrap_err().ran(), log), (Ran::Unknown, vec![]));
-    assert!(matches!(trap.release().await[..], [Err(StoreError::Fenced { .. })]));
+    assert_matches!(trap.release().await[..], [Err(StoreError::Fenced { .. })]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,7 +152,7 @@ async fn q3_a_failure_takes_along_what_stood_on_it_which_is_retried_and_nothing_
         after(300, async { stage.get(near).plain(vec![]).await }),
     );
     assert_eq!((first.unwrap_err().ran(), second), (Ran::Unknown, Ok(2)));
-    assert!(matches!(third, Ok(0 | 2)), "{third:?}");
+    assert_matches!(third, Ok(0 | 2));
     assert_eq!([stage.log(1).await, stage.log(near).await], [vec![], vec![7, 2]]);
 
     let _trap = stage.cluster.inject(of(1), StoreFault::LoseRequest);

@@ -126,6 +126,8 @@ impl Trouble {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const S: fn(u64) -> BootTime = |s| BootTime(s * 1_000_000_000);
@@ -139,7 +141,7 @@ mod tests {
         for _ in 0..7 {
             t.failed(&key, "no table", now);
             let e = t.check(&key, now).expect_err("waits");
-            assert!(matches!(&e, ErrorKind::ActivateFailed { why } if why.contains("no table")), "{e}");
+            assert_matches!(&e, ErrorKind::ActivateFailed { why } if why.contains("no table"), "{e}");
             let retry = (0..).map(|s| now.after(Duration::from_secs(s))).find(|n| t.check(&key, *n).is_ok());
             let retry = retry.expect("the wait ends");
             waits.push(retry.since(now).as_secs());
@@ -159,9 +161,7 @@ mod tests {
         assert!(!t.panicked(&key, S(65)));
         assert!(t.check(&key, S(65)).is_ok());
         assert!(t.panicked(&key, S(66)));
-        assert!(
-            matches!(t.check(&key, S(70)), Err(ErrorKind::Quarantined { retry_after }) if retry_after.as_secs() == 56)
-        );
+        assert_matches!(t.check(&key, S(70)), Err(ErrorKind::Quarantined { retry_after }) if retry_after.as_secs() == 56);
         assert_eq!(t.quarantined(S(70)).collect::<Vec<_>>(), [(&key, Duration::from_secs(56))]);
         assert!(t.check(&key, S(126)).is_ok());
     }

@@ -100,7 +100,7 @@ pub(crate) fn late(blocker: Option<Blocker>, pushed: BootTime) -> ErrorKind {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::{assert_matches, time::Duration};
 
     use millet_core::{GrainId, GrainType};
 
@@ -124,6 +124,6 @@ mod tests {
         assert_eq!(too_late(&mut rx, look, BootTime(9)), Ok(7));
         let (_waits, mut rx) = oneshot::channel::<i32>();
         let waited = too_late(&mut rx, || Some(next), BootTime(9));
-        assert!(matches!(waited, Err(ErrorKind::DeadlineExceeded { .. })), "{waited:?}");
+        assert_matches!(waited, Err(ErrorKind::DeadlineExceeded { .. }));
     }
 }

@@ -1,6 +1,6 @@
 //! A tell behind many others takes a shorter path, and must fare as one behind a few.
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use millet_core::ErrorKind;
 use millet_runtime::GrainOptions;
@@ -43,7 +43,7 @@ async fn g6_senders_that_collide_fill_the_mailbox_exactly_and_each_keeps_its_ord
     until_async("there is room", async || bench.get::<Deep>(1).get().await.is_ok(), LONG).await;
     assert_eq!(bench.get::<Deep>(1).get().await, Ok(LIMIT));
     for ((taken, refused), ran) in senders {
-        assert!(matches!(refused.kind(), ErrorKind::Overloaded { .. }), "{refused}");
+        assert_matches!(refused.kind(), ErrorKind::Overloaded { .. }, "{refused}");
         assert!(ran.lock().iter().copied().eq(0..taken));
     }
 }

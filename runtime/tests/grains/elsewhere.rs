@@ -1,6 +1,7 @@
 //! Messages for grains that turn out to be elsewhere.
 
 use std::{
+    assert_matches,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -24,7 +25,7 @@ async fn r13_what_comes_while_the_last_turn_of_a_dead_session_runs_goes_elsewher
     bench.get::<A>(1).tell_add(1).expect("taken");
     until_async("the tell, too", async || other.get::<A>(1).get().await == Ok(5), LONG).await;
     release.notify_one();
-    assert!(matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. });
 }
 
 /// R13: what a run has taken out of the mailbox does not wait for a turn that nobody hears.

@@ -1,6 +1,7 @@
 //! The local call that activates a sharded grain takes a shorter path, and must fare as on the plain one.
 
 use std::{
+    assert_matches,
     sync::{Arc, atomic::Ordering, mpsc},
     time::Duration,
 };
@@ -131,7 +132,7 @@ async fn a_create_that_panics_fails_the_call_and_the_next_try_waits() {
         in_create(&bench, |_| panic!("no luck"));
         let began = bench.owners.now();
         let failed = kind(bench.get::<Bare>(1).add(1).await);
-        assert!(matches!(&failed, ErrorKind::ActivateFailed { why } if why.contains("no luck")), "{failed}");
+        assert_matches!(&failed, ErrorKind::ActivateFailed { why } if why.contains("no luck"), "{failed}");
         let again = bench.get::<Bare>(1).add(0).await;
         assert!(again.is_err() || bench.owners.now().since(began) >= Duration::from_secs(1));
         bench.clock.skip(Duration::from_secs(2));
@@ -157,7 +158,7 @@ async fn r4_a_freeze_during_create_refuses_the_call_and_keeps_tells() {
             bench.owners.freeze();
         });
         let refused = kind(bench.get::<Bare>(1).with_deadline(2 * TTL).add(1).await);
-        assert!(matches!(refused, ErrorKind::Unavailable { .. }), "{refused}");
+        assert_matches!(refused, ErrorKind::Unavailable { .. }, "{refused}");
         bench.owners.thaw();
         assert_eq!(bench.get::<Bare>(1).add(0).await, Ok(10));
     }

@@ -1,6 +1,6 @@
 //! Calls that come together, in the frame of a lane, and whose answers go back to it.
 
-use std::{collections::BTreeMap, sync::Arc, sync::mpsc::sync_channel, time::Duration};
+use std::{assert_matches, collections::BTreeMap, sync::Arc, sync::mpsc::sync_channel, time::Duration};
 
 use millet_core::{Envelope, ErrorKind, MethodId, Outcome};
 use millet_directory::{Answers, Residents};
@@ -137,10 +137,10 @@ async fn r13_a_call_that_waits_behind_a_long_turn_is_said_not_to_have_run() {
     let since = bench.owners.now();
     deliver(&bench, &lane, vec![envelope::<A>(1, "Add", 1)]).await;
     let late = bench.runtime.overdue(&grain::<A>(1), since);
-    assert!(matches!(&late, ErrorKind::DeadlineExceeded { blocker: Some(b) } if b.contains("Do")), "{late}");
+    assert_matches!(&late, ErrorKind::DeadlineExceeded { blocker: Some(b) } if b.contains("Do"), "{late}");
     release.notify_one();
     turn.await.expect("no panic").expect("runs");
     until_async("the call runs after it", async || lane.written().len() == 1, LONG).await;
     let over = bench.runtime.overdue(&grain::<A>(1), since);
-    assert!(matches!(over, ErrorKind::Unknown { .. }), "{over}");
+    assert_matches!(over, ErrorKind::Unknown { .. }, "{over}");
 }

@@ -1,6 +1,6 @@
 //! A session that could not be renewed in time is frozen: nothing starts, nothing leaves, nothing is lost (R4).
 
-use std::{future::poll_fn, sync::atomic::Ordering, task::Poll, time::Duration};
+use std::{assert_matches, future::poll_fn, sync::atomic::Ordering, task::Poll, time::Duration};
 
 use futures::FutureExt as _;
 use millet_core::{Clock, ErrorKind, Grant, Ran, store::StoreError};
@@ -28,7 +28,7 @@ async fn r4_a_frozen_session_refuses_and_thaws_with_its_memory() {
     let bench = Bench::of::<A>();
     bench.get::<A>(2).add(3).await.expect("runs");
     bench.owners.freeze();
-    assert!(matches!(kind(bench.get::<A>(2).get().await), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(bench.get::<A>(2).get().await), ErrorKind::Unavailable { .. });
     bench.owners.thaw();
     assert_eq!(bench.get::<A>(2).get().await, Ok(3), "the same activation");
     let session = bench.owners.session();
@@ -69,7 +69,7 @@ async fn r4_calls_are_refused_while_a_due_timer_waits_for_the_thaw() {
     until_async("the timer waits", async || bench.owners.waits.load(Ordering::SeqCst) > 0, LONG).await;
     for _ in 0..3 {
         let heard = bench.get::<A>(1).with_deadline(LONG).get().await;
-        assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+        assert_matches!(kind(heard), ErrorKind::Unavailable { .. });
     }
     timer.recv().expect("the turn has sent it").cancel();
     bench.owners.thaw();
@@ -83,7 +83,7 @@ async fn r4_calls_are_refused_while_a_turn_is_at_work() {
     let (release, turn) = hold::<A>(&bench).await;
     bench.owners.freeze();
     let heard = bench.get::<A>(1).with_deadline(LONG).add(1).now_or_never().expect("answered at once");
-    assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unavailable { .. });
     bench.owners.thaw();
     release.notify_one();
     turn.await.expect("no panic").expect("runs");
@@ -98,7 +98,7 @@ async fn r4_calls_are_refused_while_a_birth_waits_for_the_thaw() {
     bench.owners.freeze();
     for _ in 0..2 {
         let heard = bench.get::<A>(1).with_deadline(LONG).add(1).await;
-        assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+        assert_matches!(kind(heard), ErrorKind::Unavailable { .. });
     }
     bench.owners.thaw();
     until_async("it is active", async || bench.get::<A>(1).get().await == Ok(0), LONG).await;
@@ -158,7 +158,7 @@ async fn r4_calls_are_refused_while_an_older_turn_waits() {
     let (release, turn) = hold::<A>(&bench).await;
     bench.owners.freeze();
     let heard = bench.get::<A>(1).with_deadline(LONG).get().await;
-    assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unavailable { .. });
     bench.owners.thaw();
     release.notify_one();
     assert_eq!(turn.await.expect("no panic"), Ok(0));
@@ -192,7 +192,7 @@ async fn r4_calls_are_refused_while_an_end_waits_for_the_thaw() {
     let drained = tokio::spawn(async move { runtime.drain(until).await });
     until_async("the end waits", async || bench.owners.waits.load(Ordering::SeqCst) > 0, LONG).await;
     let heard = bench.get::<A>(1).with_deadline(LONG).get().await;
-    assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unavailable { .. });
     bench.owners.thaw();
     assert_eq!(drained.await.expect("no panic"), 0);
     assert_eq!(bench.hooks.ends.lock().len(), 1, "in good order");
@@ -209,7 +209,7 @@ async fn r4_what_a_turn_changed_in_a_freeze_is_saved_after_the_thaw() {
         owners.freeze();
         boxed(async { Ok(0) })
     });
-    assert!(matches!(kind(call.await), ErrorKind::Unknown { .. }), "its deadline has passed");
+    assert_matches!(kind(call.await), ErrorKind::Unknown { .. }, "its deadline has passed");
     assert_eq!(bench.store.count("save"), 0);
     bench.owners.thaw();
     assert_eq!(bench.get::<Saved>(1).get().await, Ok(7));
@@ -232,7 +232,7 @@ async fn r4_calls_that_wait_for_their_turn_are_refused_when_the_session_freezes(
     let heard = tokio::time::timeout(LONG, behind).await;
     bench.owners.thaw();
     release.notify_one();
-    assert!(matches!(kind(heard.expect("it is answered at once")), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(heard.expect("it is answered at once")), ErrorKind::Unavailable { .. });
     assert_eq!(turn.await.expect("no panic"), Ok(0), "the turn goes on");
     let held = bench.get::<A>(1).get().await;
     assert_eq!(held, Ok(5), "what was refused did not run, and what was accepted did");
@@ -251,7 +251,7 @@ async fn r4_calls_in_the_batch_of_a_waiting_turn_are_refused_when_the_session_fr
     assert_eq!(first.await.expect("no panic"), Ok(0));
     bench.owners.freeze();
     bench.runtime.session_frozen(bench.owners.session().id());
-    assert!(matches!(kind(behind.now_or_never().expect("answered at once")), ErrorKind::Unavailable { .. }));
+    assert_matches!(kind(behind.now_or_never().expect("answered at once")), ErrorKind::Unavailable { .. });
 }
 
 #[tokio::test]

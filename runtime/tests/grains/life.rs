@@ -1,6 +1,7 @@
 //! How activations begin and end: panics, failing activation, idleness, sessions, shards, drain.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -102,7 +103,7 @@ async fn a_panic_ends_one_activation_and_nothing_else() {
     bench.get::<A>(1).tell_add(1).expect("taken");
     release.notify_one();
     let heard = victim.await.expect("the caller does not panic");
-    assert!(matches!(kind(heard), ErrorKind::Panicked { id } if id != 0));
+    assert_matches!(kind(heard), ErrorKind::Panicked { id } if id != 0);
     assert_eq!(behind.await, Ok(1), "a new activation, with fresh state");
     assert_eq!(bench.get::<A>(1).get().await, Ok(2), "the tell was re-delivered too");
     assert_eq!(bench.hooks.activations.load(Ordering::SeqCst), 2);
@@ -115,10 +116,10 @@ async fn three_panics_quarantine() {
     let bench = Bench::of::<A>();
     for _ in 0..3 {
         let heard = bench.get::<A>(1).run(|_, _| panic!("boom (this test panics on purpose)")).await;
-        assert!(matches!(kind(heard), ErrorKind::Panicked { .. }));
+        assert_matches!(kind(heard), ErrorKind::Panicked { .. });
         until_async("the activation has ended", async || bench.runtime.activations() == 0, LONG).await;
     }
-    assert!(matches!(kind(bench.get::<A>(1).get().await), ErrorKind::Quarantined { .. }));
+    assert_matches!(kind(bench.get::<A>(1).get().await), ErrorKind::Quarantined { .. });
     assert_eq!(bench.runtime.stats().quarantined, 1);
     assert_eq!(bench.get::<A>(2).get().await, Ok(0), "others are not touched");
     bench.clock.skip(Duration::from_secs(61));
@@ -138,16 +139,12 @@ async fn a_failing_activate_backs_off() {
         })
         .collect();
     for w in waiters {
-        assert!(
-            matches!(kind(w.await.expect("no panic")), ErrorKind::ActivateFailed { why } if why.contains("no table"))
-        );
+        assert_matches!(kind(w.await.expect("no panic")), ErrorKind::ActivateFailed { why } if why.contains("no table"));
     }
     let tried = bench.hooks.activations.load(Ordering::SeqCst);
     assert_eq!(tried, 1, "no hot loop");
     *bench.hooks.fail_activate.lock() = None;
-    assert!(
-        matches!(kind(bench.get::<A>(1).get().await), ErrorKind::ActivateFailed { why } if why.contains("next try in"))
-    );
+    assert_matches!(kind(bench.get::<A>(1).get().await), ErrorKind::ActivateFailed { why } if why.contains("next try in"));
     bench.clock.skip(Duration::from_millis(1100));
     assert_eq!(bench.get::<A>(1).get().await, Ok(0));
     assert_eq!(bench.hooks.activations.load(Ordering::SeqCst), 2);
@@ -211,7 +208,7 @@ async fn r12_r13_the_output_of_a_dead_session_is_dropped() {
     release.notify_one();
     let heard = caller.await.expect("no panic");
     assert_eq!(heard.as_ref().expect_err("dropped").ran(), Ran::Unknown);
-    assert!(matches!(kind(heard), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unknown { .. });
     assert_eq!(bench.runtime.stats().fenced_outputs, 1);
     assert_eq!(bench.get::<A>(1).get().await, Ok(0), "a new activation");
 }
@@ -224,7 +221,7 @@ async fn r12_a_new_session_does_not_vouch_for_an_old_activation() {
     let (release, caller) = hold::<A>(&bench, 1).await;
     bench.owners.die();
     release.notify_one();
-    assert!(matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. });
 }
 
 /// R12(v): while a turn of an earlier activation runs, the grain is not activated again in this process.
@@ -241,7 +238,7 @@ async fn r12_no_second_activation_beside_a_running_turn() {
     assert_eq!(bench.hooks.activations.load(Ordering::SeqCst), 2, "1 before, and the other grain");
     assert!(futures::poll!(&mut next).is_pending());
     release.notify_one();
-    assert!(matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. });
     assert_eq!(next.await, Ok(0), "then it is");
     assert_eq!(bench.hooks.activations.load(Ordering::SeqCst), 3);
 }
@@ -261,7 +258,7 @@ async fn r13_queued_calls_of_a_dead_session_are_sent_elsewhere_and_run_once() {
     assert_eq!(queued.await, Ok(4), "the arguments came back and went the directory's road");
     assert_eq!(other.get::<A>(1).get().await, Ok(4));
     release.notify_one();
-    assert!(matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(caller.await.expect("no panic")), ErrorKind::Unknown { .. });
 }
 
 /// A claim that says `Moved` sends the arguments along the directory's road.
@@ -298,7 +295,7 @@ async fn r12_outbound_calls_are_exit_checked() {
             })
         })
         .await;
-    assert!(matches!(kind(heard), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unknown { .. });
     assert!(said.lock().matches("lost its lease").count() == 2, "{}", said.lock());
     assert_eq!(bench.get::<A>(2).get().await, Ok(0), "nothing arrived");
 }
@@ -311,7 +308,7 @@ async fn r30_an_outranked_activation_ends_at_once() {
     let mut shown = envelope::<A>(1, "Add", 1);
     shown.grant = Some(Grant { generation: 1, index: 9_999 });
     let heard = bench.runtime.dispatch(shown).await;
-    assert!(matches!(heard, Err(CallError::Platform(p)) if *p.kind() == ErrorKind::Fenced));
+    assert_matches!(heard, Err(CallError::Platform(p)) if *p.kind() == ErrorKind::Fenced);
     // Its caller may have heard before the run that answered has put the grain away.
     until_async("it ends", async || bench.runtime.activations() == 0, LONG).await;
     assert_eq!(bench.get::<A>(1).get().await, Ok(0));
@@ -325,9 +322,7 @@ async fn r11_an_envelope_of_an_older_generation_is_refused() {
     let mut old = envelope::<Stub>(1, "Add", 1);
     old.grant = Some(Grant { generation: 0, index: 9_999 });
     let heard = bench.runtime.dispatch(old).await;
-    assert!(
-        matches!(heard, Err(CallError::Platform(p)) if matches!(p.kind(), ErrorKind::Moved { grant: Some(GRANT), .. }))
-    );
+    assert_matches!(heard, Err(CallError::Platform(p)) if matches!(p.kind(), ErrorKind::Moved { grant: Some(GRANT), .. }));
     assert_eq!(bench.get::<Stub>(1).get().await, Ok(3));
 }
 
@@ -393,7 +388,7 @@ async fn r8_closing_a_shard_reaches_activations_that_are_being_born() {
     assert!(bench.runtime.close_shard(&ty, ShardId(0), GRANT, in_10_s(&bench)).await);
     assert_eq!(bench.runtime.stats().turns, 0, "no turn ran");
     let heard = kind(call.await.expect("no panic"));
-    assert!(matches!(heard, ErrorKind::NoSuchGrain { .. }), "it was sent elsewhere: {heard:?}");
+    assert_matches!(heard, ErrorKind::NoSuchGrain { .. }, "it was sent elsewhere: {heard:?}");
 }
 
 /// A graceful leave: every leased activation ends in good order and its claim is given up.
@@ -435,7 +430,7 @@ async fn r12_a_dropped_runtime_makes_no_activation_for_who_still_holds_a_referen
     drop(bench);
     until_async("the runtime is gone", async || runtime.strong_count() == 0, LONG).await;
     let heard = kind(grain.add(1).await);
-    assert!(matches!(heard, ErrorKind::Unavailable { .. }), "{heard:?}");
+    assert_matches!(heard, ErrorKind::Unavailable { .. });
     assert_eq!(hooks.activations.load(std::sync::atomic::Ordering::SeqCst), 1);
     release.notify_one();
     // It ends with nobody to end it for; what it answers is not looked at.

@@ -1,6 +1,7 @@
 //! Work off the turn: spawned work, blocking work, timers. It comes back as turns and ends with its activation.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
@@ -254,7 +255,7 @@ async fn a_detached_reference_carries_no_chain() {
             let me = ctx.get::<Service<A>>(1);
             let free = me.clone().detached();
             ctx.spawn(async move { (me.add(1).await, free.add(10).await) }, |g, _, (chained, free)| {
-                assert!(matches!(kind(chained), ErrorKind::CallCycle { .. }));
+                assert_matches!(kind(chained), ErrorKind::CallCycle { .. });
                 g.plain += free.map_or(0, |_| 100);
             });
             boxed(async { Ok(0) })

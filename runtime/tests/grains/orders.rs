@@ -1,7 +1,7 @@
 //! What operators do to a stored state: they see it as it lies there, and write it in the name of the next
 //! activation, whatever the last one does.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -46,7 +46,7 @@ async fn mended<K: Kind>() {
     let refused = bench.runtime.write_state(&id, write(Some("7"), Some(9)), LONG).await;
     assert_eq!(refused, Err(NotWritten::Version { stored: Version(1), wanted: Version(9) }));
     let unfit = bench.runtime.write_state(&id, write(Some("[]"), Some(1)), LONG).await;
-    assert!(matches!(&unfit, Err(NotWritten::Unfit(why)) if why.contains("found a list")), "{unfit:?}");
+    assert_matches!(&unfit, Err(NotWritten::Unfit(why)) if why.contains("found a list"));
     assert_eq!(wrote(&bench, &id, write(Some("7"), Some(1))).await, Ok(Version(2)));
     assert_eq!(bench.get::<K>(1).get().await, Ok(7), "at once, though it has failed before");
     assert_eq!(wrote(&bench, &id, write(None, None)).await, Ok(Version(3)));
@@ -87,7 +87,7 @@ async fn r3_nobody_active_before_overwrites_what_an_operator_wrote() {
     };
     let stale = Write { grain: &id, slot: "one", shard: None, token: old, version: Version(2) };
     let refused = bench.store.inner.save(stale, Bytes::from_static(b"5")).await;
-    assert!(matches!(refused, Err(StoreError::Fenced { .. })), "{refused:?}");
+    assert_matches!(refused, Err(StoreError::Fenced { .. }));
     assert_eq!(bench.get::<Kept>(1).get().await, Ok(9));
 
     // What is said to be replaced is what was saved at the end, not what lay there before.
@@ -138,5 +138,5 @@ async fn what_cannot_be_written_is_said() {
     assert_eq!(bench.runtime.check_state(&id, &other), none);
     assert_eq!(bench.runtime.write_state(&id, other, LONG).await.map(drop), none);
     let unhosted = bench.runtime.write_state(&grain::<Stub>(1), write(Some("1"), None), LONG).await;
-    assert!(matches!(unhosted, Err(NotWritten::Refused(ErrorKind::Unavailable { .. }))), "{unhosted:?}");
+    assert_matches!(unhosted, Err(NotWritten::Refused(ErrorKind::Unavailable { .. })));
 }

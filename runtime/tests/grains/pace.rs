@@ -1,6 +1,6 @@
 //! When a local call runs on its caller's stack, and what happens to messages behind a long turn.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::FutureExt as _;
 use millet_core::ErrorKind;
@@ -47,9 +47,7 @@ async fn g6_small_tells_count_towards_the_budget_and_leave_at_their_deadline() {
     let (_release, _turn) = hold::<A>(&bench).await;
     let refused =
         (0..1_000).find_map(|_| bench.get::<A>(1).tell_add(1).err()).expect("the budget is used up");
-    assert!(
-        matches!(refused.kind(), ErrorKind::Overloaded { what, .. } if what.contains("max_mailbox_bytes"))
-    );
+    assert_matches!(refused.kind(), ErrorKind::Overloaded { what, .. } if what.contains("max_mailbox_bytes"));
     assert_eq!(bench.get::<A>(2).add(1).await, Ok(1), "an idle grain needs no budget");
     bench.clock.skip(LONG);
     until_async("they have left during the turn", async || bench.runtime.stats().mailbox_bytes == 0, LONG)

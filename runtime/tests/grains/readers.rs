@@ -1,8 +1,11 @@
 //! Shared turns beside each other and beside exclusive ones.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    assert_matches,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use futures::FutureExt as _;
@@ -90,7 +93,7 @@ async fn a_panic_of_one_reader_does_not_keep_another_from_calling_back() {
     }));
     entered.notified().await;
     let broken = bench.get::<A>(1).look(|_, _| panic!("boom (this test panics on purpose)"));
-    assert!(matches!(kind(broken.await), ErrorKind::Panicked { .. }));
+    assert_matches!(kind(broken.await), ErrorKind::Panicked { .. });
     release.notify_one();
     assert_eq!(reader.await.expect("no panic"), Ok(0));
 }

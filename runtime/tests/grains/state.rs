@@ -1,6 +1,7 @@
 //! Persistent state: three modes, and what becomes of it when saves fail or leases end.
 
 use std::{
+    assert_matches,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -222,7 +223,7 @@ async fn r3_a_dropped_save_ends_the_activation() {
             Ok(1)
         })
     });
-    assert!(matches!(kind(torn.await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(torn.await), ErrorKind::Unknown { .. });
     *bench.store.gate.lock() = None;
     assert_eq!(bench.get::<Manual>(1).get().await, Ok(0));
     assert_eq!(bench.hooks.activations.load(Ordering::SeqCst), 2);
@@ -240,7 +241,7 @@ async fn r3_a_sharded_grain_opens_after_an_unknown_outcome() {
     bench.get::<Stub>(1).add(5).await.expect("runs");
     assert_eq!((bench.store.count("load"), bench.store.count("open")), (2, 0), "activation writes nothing");
     bench.store.fail_saves.lock().push_back((StoreError::Unknown("link lost".into()), true));
-    assert!(matches!(kind(bench.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(bench.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. });
     assert_eq!(bench.get::<Stub>(1).get().await, Ok(11));
     assert_eq!((bench.store.count("load"), bench.store.count("open")), (2, 1));
     end::<Stub>(&bench, 1).await;
@@ -276,13 +277,13 @@ async fn r2_a_missing_row_that_no_sweep_explains_fails_the_save() {
     let leased = Bench::of::<Through>();
     leased.get::<Through>(1).add(5).await.expect("runs");
     leased.store.fail_saves.lock().push_back(no_row(1));
-    assert!(matches!(kind(leased.get::<Through>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(leased.get::<Through>(1).add(1).await), ErrorKind::Unknown { .. });
     assert_eq!(leased.store.count("save"), 2);
 
     let sharded = Bench::of::<Stub>();
     sharded.owners.sharded.lock().insert(Stub::NAME.into(), Grant { generation: 1, index: 50 });
     sharded.store.fail_saves.lock().push_back(no_row(0));
-    assert!(matches!(kind(sharded.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(sharded.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. });
     assert_eq!(sharded.store.count("save"), 1);
 }
 
@@ -294,7 +295,7 @@ async fn r2_a_sharded_grains_save_is_fenced_by_its_shards_floor() {
     bench.get::<Stub>(1).add(5).await.expect("saved");
     let next = Grant { generation: 1, index: 51 };
     bench.store.open_shard(&grain::<Stub>(1).ty, ShardId(0), next, SessionId(2)).await.expect("opened");
-    assert!(matches!(kind(bench.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(bench.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. });
 }
 
 /// A store that does nothing for a while is asked again; one that fences ends the activation.
@@ -310,7 +311,7 @@ async fn r13_a_fenced_save_is_unknown_and_an_unavailable_store_is_asked_again() 
     assert_eq!(bench.get::<Through>(1).add(5).await, Ok(5));
     // Another activation, elsewhere, has opened the grain.
     assert_eq!(stored::<Through>(&bench, 1, "one").await.as_deref(), Some("5"));
-    assert!(matches!(kind(bench.get::<Through>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(bench.get::<Through>(1).add(1).await), ErrorKind::Unknown { .. });
     until_async("it has ended", async || bench.runtime.activations() == 0, LONG).await;
     assert_eq!(stored::<Through>(&bench, 1, "one").await.as_deref(), Some("5"));
 }
@@ -354,7 +355,7 @@ async fn r12_saves_are_exit_checked() {
             boxed(async { Ok(7) })
         })
         .await;
-    assert!(matches!(kind(heard), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(heard), ErrorKind::Unknown { .. });
     assert_eq!(bench.store.count("save"), 0);
     assert_eq!(bench.get::<Through>(1).get().await, Ok(0));
 }
@@ -370,7 +371,7 @@ async fn r12_an_answer_is_exit_checked_after_its_save_too() {
     until_async("the save is asked for", async || bench.store.count("save") == 1, LONG).await;
     bench.owners.die();
     gate.add_permits(1);
-    assert!(matches!(kind(call.await.expect("no panic")), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(call.await.expect("no panic")), ErrorKind::Unknown { .. });
 }
 
 /// A state that `persist` does not visit would be neither loaded nor saved: refused, with its name and the fix.

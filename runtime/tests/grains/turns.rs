@@ -1,6 +1,7 @@
 //! How turns run: exclusive, shared, chains, deadlines, cancellation, bounds.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -255,7 +256,7 @@ async fn g5_a_started_call_is_unknown_at_its_deadline() {
             })
         })
         .await;
-    assert!(matches!(kind(heard), ErrorKind::Unknown { why } if why.contains("t.A/1.Do")));
+    assert_matches!(kind(heard), ErrorKind::Unknown { why } if why.contains("t.A/1.Do"));
     release.notify_one();
     bench.get::<A>(1).get().await.expect("still alive");
 }
@@ -265,7 +266,7 @@ async fn g5_a_started_call_is_unknown_at_its_deadline() {
 async fn a_deadline_in_the_past_is_refused() {
     let bench = Bench::of::<A>();
     let heard = bench.get::<A>(1).with_deadline(Duration::ZERO).get().await;
-    assert!(matches!(kind(heard), ErrorKind::DeadlineExceeded { .. }));
+    assert_matches!(kind(heard), ErrorKind::DeadlineExceeded { .. });
 }
 
 /// A grain that calls itself, directly or through another, is told at once, with the chain.
@@ -357,8 +358,8 @@ async fn g6_a_full_mailbox_refuses() {
         bench.get::<Small>(1).tell_add(1).expect("there is room for three");
     }
     let refused = bench.get::<Small>(1).tell_add(1).expect_err("full");
-    assert!(matches!(refused.kind(), ErrorKind::Overloaded { .. }), "{refused}");
-    assert!(matches!(kind(bench.get::<Small>(1).add(1).await), ErrorKind::Overloaded { .. }));
+    assert_matches!(refused.kind(), ErrorKind::Overloaded { .. }, "{refused}");
+    assert_matches!(kind(bench.get::<Small>(1).add(1).await), ErrorKind::Overloaded { .. });
     release.notify_one();
     slow.await.expect("no panic").expect("runs");
     until_async("the mailbox is empty", async || bench.runtime.stats().turns == 4, LONG).await;
@@ -377,7 +378,7 @@ async fn wire_calls_take_the_same_road() {
     assert_eq!(bench.owners.remote_calls.load(Ordering::SeqCst), 1);
     let text = millet_core::Key::text("x").expect("a key");
     let heard = bench.runtime.get::<Service<A>>(text).get().await;
-    assert!(matches!(kind(heard), ErrorKind::BadKey { .. }));
+    assert_matches!(kind(heard), ErrorKind::BadKey { .. });
 }
 
 /// Effect keys name request and effect: the same when a request is retried, in the first grain and in
@@ -461,7 +462,7 @@ async fn g6_tells_on_their_way_are_bounded() {
         far.tell_add(1).expect("on its way");
     }
     let refused = far.tell_add(1).expect_err("one too many");
-    assert!(matches!(refused.kind(), ErrorKind::Overloaded { .. }), "{refused}");
+    assert_matches!(refused.kind(), ErrorKind::Overloaded { .. }, "{refused}");
 }
 
 /// R13, R29: what a reader's run took out of the mailbox when its session had just ended did not run: the call

@@ -1,6 +1,7 @@
 //! Leases, shards, events: who holds what, what happened, and what an administrator has the leader do.
 
 use std::{
+    assert_matches,
     collections::BTreeMap,
     time::{Duration, Instant},
 };
@@ -301,6 +302,6 @@ async fn a_check_of_leases_finds_no_stranger_and_names_who_is_silent() {
     drop(lost);
     let told = client.check_leases(CheckLeasesRequest {}).await.expect("checked").into_inner();
     assert_eq!((told.checked, told.strangers.len()), (20, 0));
-    assert!(matches!(&told.missing[..], [why] if why.contains(&name)), "{:?}", told.missing);
+    assert_matches!(&told.missing[..], [why] if why.contains(&name), "{:?}", told.missing);
     cluster.end().await;
 }

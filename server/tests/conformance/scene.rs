@@ -1,6 +1,7 @@
 //! The grain of one row, and where it is.
 
 use std::{
+    assert_matches,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -78,7 +79,7 @@ impl Scene {
         let (nodes, from, id) = (&self.cluster.nodes, self.holder().await, self.id());
         let to = nodes[(from + 1) % nodes.len()].directory().living_session().expect("it has a session");
         let (moved, result) = futures::join!(nodes[from].runtime().migrate(&id, to, LIMIT), step);
-        assert!(matches!(moved, Migrated::Handed(HandedTo::Holder(h)) if h.session == to), "{moved:?}");
+        assert_matches!(moved, Migrated::Handed(HandedTo::Holder(h)) if h.session == to);
         self.moves.fetch_add(1, Ordering::Relaxed);
         result
     }

@@ -4,7 +4,7 @@ mod builds;
 mod indexes;
 mod losses;
 
-use std::process::ExitCode;
+use std::{assert_matches, process::ExitCode};
 
 use builds::{CHANGES, breaking, first, holding};
 use millet::{
@@ -162,7 +162,7 @@ async fn commands(node: &Node) {
     assert!(heads(&unread).contains(&"unjudged (data): game.Hero data".into()), "{unread}");
     let other = || Node::builder().grain::<Bumper>();
     let error = other().check_cluster(&options).await;
-    assert!(matches!(error, Err(CheckError::Manifest(ManifestError::OtherGame { .. }))), "{error:?}");
+    assert_matches!(error, Err(CheckError::Manifest(ManifestError::OtherGame { .. })));
     for (build, code) in [(first::build(), 0), (breaking::build(), 1), (other(), 2)] {
         assert_eq!(
             build.check_command(vec!["--admin".into(), options.admin.clone()]).await,
@@ -175,7 +175,7 @@ async fn commands(node: &Node) {
 async fn a_strict_node_starts_if_its_changes_are_accepted_or_its_build_runs_already() {
     let mut cluster = Cluster::start(1, |_| first::build().strict_deploys(true)).await.unwrap();
     let strict = || breaking::build().strict_deploys(true);
-    assert!(matches!(cluster.add_with(|_| strict()).await, Err(StartError::Incompatible(_))));
+    assert_matches!(cluster.add_with(|_| strict()).await, Err(StartError::Incompatible(_)));
     let accepting =
         against_first(strict()).failures().fold(strict(), |node, found| node.accept_change(&found.subject));
     cluster.add_with(|_| accepting).await.unwrap();

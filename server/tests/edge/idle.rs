@@ -1,6 +1,6 @@
 //! Sessions that only listen: a fan-out writes to them, and their users' grains sleep. The clock is paused.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::future::join_all;
 use millet::{
@@ -81,5 +81,5 @@ async fn c4_sleeping_users_hear_of_their_own_gateways_crash_only() {
     assert_eq!(player(node, "stays").log().await.unwrap(), ["joined 1"]);
     assert_eq!(node.user("stays").push(&note("awake")).await, Ok(true));
     assert_eq!(stays.heard().await, Heard::Online { session: 1, resumed: false });
-    assert!(matches!(stays.heard().await, Heard::Event { .. }), "no gap comes before it");
+    assert_matches!(stays.heard().await, Heard::Event { .. }, "no gap comes before it");
 }

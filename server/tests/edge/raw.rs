@@ -1,5 +1,7 @@
 //! A client over plain TCP that says exactly what a test wants.
 
+use std::assert_matches;
+
 use bytes::BytesMut;
 use millet::{
     Node,
@@ -121,7 +123,7 @@ impl Raw {
     async fn read(&mut self) {
         self.input.reserve(64 * 1024);
         let read = tokio::time::timeout(LIMIT, self.socket.read_buf(&mut self.input)).await;
-        assert!(matches!(read, Ok(Ok(1..))), "{read:?} after {:?}", self.passed.last());
+        assert_matches!(read, Ok(Ok(1..)), "{read:?} after {:?}", self.passed.last());
     }
 
     pub async fn next(&mut self) -> (String, Value) {

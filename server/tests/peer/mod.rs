@@ -6,6 +6,7 @@ mod stalls;
 
 use std::{
     any::Any,
+    assert_matches,
     sync::{Arc, Weak, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -112,10 +113,10 @@ async fn r26_a_cut_link_ends_every_call_as_unknown_and_the_next_call_dials_again
         cable.abort();
     };
     let (outcome, ()) = tokio::join!(parked, cut);
-    assert!(matches!(kind(outcome), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(outcome), ErrorKind::Unknown { .. });
     // Now nobody listens there: not sent, and it says so.
     let refused = kind(a.transport.call(&through, &a.envelope(1, 0, "x")).await);
-    assert!(matches!(refused, ErrorKind::Unavailable { .. }), "{refused:?}");
+    assert_matches!(refused, ErrorKind::Unavailable { .. });
     let again = async || a.transport.call(&b.peer, &a.envelope(1, 0, "x")).await.is_ok();
     until_async("the peer is reached again", again, LIMIT).await;
 }
@@ -139,7 +140,7 @@ async fn r26_call_lanes_whose_threads_are_gone_end_the_link() {
         };
         let (outcome, ()) = tokio::join!(tokio::time::timeout(LIMIT, parked), end);
         let outcome = outcome.unwrap_or_else(|_| panic!("nobody was told; the listener's: {listeners}"));
-        assert!(matches!(kind(outcome), ErrorKind::Unknown { .. }));
+        assert_matches!(kind(outcome), ErrorKind::Unknown { .. });
     }
 }
 
@@ -182,9 +183,9 @@ async fn r26_the_end_of_a_session_ends_what_is_parked_on_it() {
         a.transport.session_ended(b.peer.session);
     };
     let (outcome, ()) = tokio::join!(parked, end);
-    assert!(matches!(kind(outcome), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(outcome), ErrorKind::Unknown { .. });
     let refused = kind(a.transport.call(&b.peer, &a.envelope(1, 0, "x")).await);
-    assert!(matches!(&refused, ErrorKind::Unavailable { what } if what.contains("s20")), "{refused:?}");
+    assert_matches!(&refused, ErrorKind::Unavailable { what } if what.contains("s20"));
 }
 
 /// Shows G1c.
@@ -196,12 +197,12 @@ async fn g1c_nothing_is_accepted_from_an_ended_session() {
     b.who.ended.lock().push(a.peer.session);
     let outcome = kind(a.transport.call(&b.peer, &a.envelope(1, 0, "late")).await);
     // If that frame was a ping, the link has closed before the call could leave.
-    assert!(matches!(outcome, ErrorKind::Unknown { .. } | ErrorKind::Unavailable { .. }), "{outcome:?}");
+    assert_matches!(outcome, ErrorKind::Unknown { .. } | ErrorKind::Unavailable { .. });
     assert_eq!(b.echo.started.load(Ordering::SeqCst), 1, "the late call ran");
     // A ping may have been on its way as well.
     assert_ne!(b.transport.counters().frames_from_ended.load(Ordering::SeqCst), 0);
     let refused = kind(a.transport.call(&b.peer, &a.envelope(1, 0, "later")).await);
-    assert!(matches!(refused, ErrorKind::Unavailable { .. }), "{refused:?}");
+    assert_matches!(refused, ErrorKind::Unavailable { .. });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -222,7 +223,7 @@ async fn r12_nothing_leaves_a_frozen_session_and_everything_does_once_it_thaws()
         let mut early = a.call_in(2, 0, "expires", Duration::from_millis(300));
         early.sender = Some(Sender { session: SessionId(30), epoch: None });
         let early = kind(c.call(&b.peer, &early).await);
-        assert!(matches!(early, ErrorKind::DeadlineExceeded { .. }), "{early:?}");
+        assert_matches!(early, ErrorKind::DeadlineExceeded { .. });
         assert_eq!(b.echo.started.load(Ordering::SeqCst), 1, "a call left without a valid session");
         frozen.renewed(a.world.clock.boottime());
     };
@@ -235,10 +236,7 @@ async fn r12_nothing_leaves_a_frozen_session_and_everything_does_once_it_thaws()
 async fn a_wrong_cluster_is_refused_and_told_why() {
     let (a, b) = (node_of("other", 1, |_| {}).await, node(2, |_| {}).await);
     let refused = kind(a.transport.call(&b.peer, &a.envelope(1, 0, "x")).await);
-    assert!(
-        matches!(&refused, ErrorKind::Unavailable { what } if what.contains("\"test\", not \"other\"")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, ErrorKind::Unavailable { what } if what.contains("\"test\", not \"other\""));
     assert_eq!(b.echo.started.load(Ordering::SeqCst), 0);
     assert_eq!(b.transport.counters().refused(Refusal::Cluster), 1);
 }
@@ -304,16 +302,10 @@ async fn r12_another_incarnation_behind_the_same_address_is_not_reached() {
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);
     let old = PeerId { session: SessionId(19), ..b.peer.clone() };
     let refused = kind(a.transport.call(&old, &a.envelope(1, 0, "x")).await);
-    assert!(
-        matches!(&refused, ErrorKind::Unavailable { what } if what.contains("s19 is not here")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, ErrorKind::Unavailable { what } if what.contains("s19 is not here"));
     let stranger = PeerId { node: NodeId(5), ..b.peer.clone() };
     let refused = kind(a.transport.call(&stranger, &a.envelope(1, 0, "x")).await);
-    assert!(
-        matches!(&refused, ErrorKind::Unavailable { what } if what.contains("expected n5, got n2")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, ErrorKind::Unavailable { what } if what.contains("expected n5, got n2"));
 }
 
 /// Where tasks are started that never run: a runtime that has shut down.
@@ -335,7 +327,7 @@ async fn r26_a_call_ends_where_the_network_s_tasks_have_ended() {
     let (a, b) = (node_in(world, "test", 1, |_| {}).await, node(2, |_| {}).await);
     let call = a.transport.call(&b.peer, &a.envelope(1, 0, "x"));
     let ended = kind(tokio::time::timeout(LIMIT, call).await.expect("ends"));
-    assert!(matches!(ended, ErrorKind::Unavailable { .. }), "{ended:?}");
+    assert_matches!(ended, ErrorKind::Unavailable { .. });
 }
 
 /// Shows G6.
@@ -348,7 +340,7 @@ async fn calls_over_the_pending_limit_are_overloaded() {
         until_async("three turns have started", async || b.echo.started.load(Ordering::SeqCst) == 3, LIMIT)
             .await;
         let refused = kind(a.transport.call(&b.peer, &a.envelope(9, 0, "x")).await);
-        assert!(matches!(refused, ErrorKind::Overloaded { .. }), "{refused:?}");
+        assert_matches!(refused, ErrorKind::Overloaded { .. });
         assert_eq!(refused.ran(), Ran::No);
         b.echo.gate.notify_waiters();
     };
@@ -362,7 +354,7 @@ async fn a_message_over_the_limit_is_too_large_and_one_at_the_limit_goes_through
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);
     let refused =
         kind(a.transport.call(&b.peer, &a.envelope(1, 0, vec![0; limits::MESSAGE_BYTES + 1])).await);
-    assert!(matches!(refused, ErrorKind::TooLarge { limit: limits::MESSAGE_BYTES, .. }), "{refused:?}");
+    assert_matches!(refused, ErrorKind::TooLarge { limit: limits::MESSAGE_BYTES, .. });
     let full = vec![7; limits::MESSAGE_BYTES];
     assert_eq!(a.transport.call(&b.peer, &a.envelope(1, 0, full.clone())).await, Ok(Bytes::from(full)));
 }
@@ -372,7 +364,7 @@ async fn a_message_over_the_limit_is_too_large_and_one_at_the_limit_goes_through
 async fn r15_a_deadline_already_past_is_not_sent_and_one_that_comes_ends_the_call() {
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);
     let past = kind(a.transport.call(&b.peer, &a.call_in(1, 0, "x", Duration::ZERO)).await);
-    assert!(matches!(past, ErrorKind::DeadlineExceeded { .. }), "{past:?}");
+    assert_matches!(past, ErrorKind::DeadlineExceeded { .. });
     a.transport.call(&b.peer, &a.envelope(1, 0, "x")).await.expect("answered");
     // On a busy machine the deadline may pass before the call has left or arrived.
     let mut key = 1;
@@ -386,7 +378,7 @@ async fn r15_a_deadline_already_past_is_not_sent_and_one_that_comes_ends_the_cal
             .map(|(parked, _)| (late, parked.deadline))
     };
     let (late, deadline) = until_some("a call arrives", arrived, LIMIT).await;
-    assert!(matches!(late, ErrorKind::Unknown { .. }), "{late:?}");
+    assert_matches!(late, ErrorKind::Unknown { .. });
     // The receiver's deadline, on its own clock, was not later than the sender's.
     assert!(deadline <= b.world.clock.boottime());
 }

@@ -1,6 +1,7 @@
 //! A firewall forgets the connections for calls, while the control lane lives.
 
 use std::{
+    assert_matches,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -55,7 +56,7 @@ async fn silent_call_lanes_are_counted_and_replaced() {
     let before = stalls();
     forgets.send_replace(());
     // Method 1 waits, so it has no answer even if it still gets through.
-    assert!(matches!(kind(call(1).await), ErrorKind::Unknown { .. }));
+    assert_matches!(kind(call(1).await), ErrorKind::Unknown { .. });
     assert!(stalls() > before);
     until_some("an answer on a new link", async || call(0).await.ok(), LIMIT).await;
 }

@@ -1,6 +1,7 @@
 //! Other nodes, and those who are none: each refusal has one clear line in the log and one clear error.
 
 use std::{
+    assert_matches,
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     time::Duration,
@@ -116,7 +117,7 @@ async fn a_node_whose_certificate_others_would_refuse_does_not_start() {
         let mut config = settings(dir.path(), "127.0.0.1:0", &[]);
         config.security = files.settings();
         let Err(e) = builder(config).start().await else { panic!("started in spite of: {wanted}") };
-        assert!(matches!(e, StartError::Security(_)), "{e}");
+        assert_matches!(e, StartError::Security(_), "{e}");
         assert!(e.to_string().contains(wanted) && e.to_string().contains("security."), "{e}");
     }
 }

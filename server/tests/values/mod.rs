@@ -1,7 +1,7 @@
 //! States that were once answered for and never loaded again, or loaded as something else; and arguments that
 //! were once taken for 0.
 
-use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
+use std::{assert_matches, collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
 use millet::{
     Node, Ran,
@@ -209,7 +209,7 @@ fn an_argument_that_is_written_as_nil_arrives_as_itself_or_is_refused() {
     let arrive = |bytes| keeper::Echo::decode_args(bytes).expect("readable").limit;
     assert_eq!(arrive(send(Limit(None)).expect("sent")), Limit(None));
     assert_eq!(arrive(vec![0x80].into()), Limit::default(), "an older caller does not send it");
-    assert!(matches!(send(Limit(Some(None))), Err(ErrorKind::BadArgument { .. })));
+    assert_matches!(send(Limit(Some(None))), Err(ErrorKind::BadArgument { .. }));
 }
 
 /// Types that have another form in MessagePack than in JSON.

@@ -3,7 +3,7 @@
 mod find;
 mod replace;
 
-use std::sync::Arc;
+use std::{assert_matches, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{
@@ -174,7 +174,7 @@ async fn a_large_table_is_empty_until_it_is_whole_and_is_replaced_only_on_reques
     assert_eq!(export_all(&stores).await, bag(1, 0..0, ""), "interrupted");
     step(&stores, &bag(1, 9000..13200, "2"), "", KEEP).await.unwrap();
     let overtaken = step(&stores, &text[first.taken_bytes..], &first.token, KEEP).await;
-    assert!(matches!(overtaken, Err(DataError::Interrupted(_))), "{overtaken:?}");
+    assert_matches!(overtaken, Err(DataError::Interrupted(_)));
 
     assert_eq!(import_all(&stores, &text, KEEP).await, Ok([2, 0, 0]));
     assert_eq!(main.look(&grain(1), "bag").await.unwrap().value, Some(TableHeader::Rows(4200).encode()));
@@ -269,7 +269,7 @@ async fn a_renewal_is_not_taken_for_the_repeat_of_a_late_one_and_a_final_expiry_
         assert_eq!(Expiry::of(&main.look(&hero, expiry::NAME).await.unwrap()), Ok(expiry));
     }
     let cancelled = expiry::write(&*main, held(&hero, 1), Default::default(), None).await;
-    assert!(matches!(cancelled, Err(DataError::Refused(_))));
+    assert_matches!(cancelled, Err(DataError::Refused(_)));
 }
 
 /// A store with only the methods that every store must have.
@@ -300,7 +300,7 @@ async fn a_store_without_tables_takes_and_loses_declared_states_and_is_named_as_
     let (plain, hero): (Store, _) = (Arc::new(Plain(MemoryStore::new())), grain(1));
     let stores = Stores::new(vec![(DEFAULT.into(), plain.clone())]);
     assert_eq!(import_all(&stores, &gold(1, "5"), KEEP).await, Ok([1, 0, 0]));
-    assert!(matches!(import_all(&stores, &bag(1, 0..1, "5"), KEEP).await, Err(DataError::Invalid(_))));
+    assert_matches!(import_all(&stores, &bag(1, 0..1, "5"), KEEP).await, Err(DataError::Invalid(_)));
     assert_eq!((export_all(&stores).await, stores.skipped()), (String::new(), vec![DEFAULT.into()]));
     let declared = [Place { store: DEFAULT.into(), name: "gold".into() }];
     assert_eq!(erase(&stores, held(&hero, 2), &declared).await.unwrap().state_count, 1);

@@ -1,5 +1,7 @@
 //! Tasks through crashes, deploys and outages.
 
+use std::assert_matches;
+
 use millet::{all::*, tasks::*, testing::*};
 
 use super::shop::*;
@@ -106,7 +108,7 @@ async fn t16_a_callee_without_a_host_uses_no_try() {
     cluster.get::<Order>(1).place(10).await.unwrap();
     pass(300 * SECOND).await;
     let status = task(&cluster).status().await.unwrap();
-    assert!(matches!(status.state, TaskState::Retrying | TaskState::Running), "{status:?}");
+    assert_matches!(status.state, TaskState::Retrying | TaskState::Running, "{status:?}");
     cluster.add_with(|node| node.grain::<Account>()).await.unwrap();
     assert_eq!(task(&cluster).skip_sleeps().await.steps[0].attempts, 1);
 }

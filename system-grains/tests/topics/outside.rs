@@ -1,6 +1,6 @@
 //! A real node on each store, with callers at its `api` port.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use millet::{
     CallError, ErrorKind, Key, Node,
@@ -105,6 +105,6 @@ async fn bad_calls_are_refused(client: &Client) {
             .err(),
     ] {
         let Some(CallError::Platform(error)) = error else { panic!("a closed topic has answered") };
-        assert!(matches!(error.kind(), ErrorKind::PermissionDenied { .. }), "{error}");
+        assert_matches!(error.kind(), ErrorKind::PermissionDenied { .. }, "{error}");
     }
 }

@@ -1,6 +1,6 @@
 //! Programs that publish and read; retention; what is refused.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use futures::{StreamExt as _, future::join_all};
 use millet::{
@@ -86,7 +86,7 @@ async fn what_would_break_order_or_types_or_bounds_is_refused_and_stores_nothing
         trades.publish("k".repeat(1025), &trade).await.err(),
         trades.publish_all(axes(0..13_000)).await.err(),
     ] {
-        assert!(matches!(error.unwrap().kind(), ErrorKind::TooLarge { .. }));
+        assert_matches!(error.unwrap().kind(), ErrorKind::TooLarge { .. });
     }
     let far_key = (0..100).map(|key| key.to_string()).find(|key| WIDER.partition_of(key) >= 2).unwrap();
     for (error, words) in [

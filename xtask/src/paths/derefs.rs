@@ -130,6 +130,8 @@ fn is_separator(c: char) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// An `impl` block as rustdoc writes it, with fewer links.
@@ -204,14 +206,14 @@ mod tests {
         let (saved, now) = (lines("Kept Kept::save"), lines("Kept Kept::save Kept::upgrade"));
         assert_eq!(findings(&saved, &saved), [""; 0]);
         let found = findings(&with_new_types(&saved, &now), &now);
-        assert!(matches!(&found[..], [only] if only.starts_with("Kept::upgrade is new")), "{found:?}");
+        assert_matches!(&found[..], [only] if only.starts_with("Kept::upgrade is new"), "{found:?}");
     }
 
     #[test]
     fn a_new_type_fails_until_it_is_saved() {
         let (saved, now) = (lines("Kept"), lines("Guard Guard::release Kept"));
         let found = findings(&saved, &now);
-        assert!(matches!(&found[..], [only] if only.starts_with("Guard dereferences")), "{found:?}");
+        assert_matches!(&found[..], [only] if only.starts_with("Guard dereferences"), "{found:?}");
         assert_eq!(with_new_types(&saved, &now), now);
     }
 

@@ -127,6 +127,8 @@ fn unreadable(why: impl std::fmt::Display) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use millet_proto::permission::{Permission, needed};
 
     use super::*;
@@ -137,7 +139,7 @@ mod tests {
         for method in &*METHODS {
             let asked = Request::post(format!("{PREFIX}{}", method.name())).body(()).unwrap();
             let (_, request) = translate(&asked.into_parts().0).unwrap();
-            assert!(matches!(needed(request.uri().path()), Some(Permission::View | Permission::Operate)));
+            assert_matches!(needed(request.uri().path()), Some(Permission::View | Permission::Operate));
         }
     }
 }

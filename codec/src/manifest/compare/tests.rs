@@ -1,5 +1,7 @@
 //! Each rule of the comparison, as one edit of a manifest.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use crate::manifest::{Manifest, ManifestError, compare};
@@ -236,7 +238,7 @@ fn another_game_or_format_is_an_error_and_names_stay_text() {
     assert_eq!(compare(&old, &other), Err(ManifestError::OtherGame { old: "H".into(), new: "Car".into() }));
     assert_eq!(Manifest::from_json(r#"{"millet_manifest":2}"#), Err(ManifestError::Format(2)));
     for text in ["", "{}", "7", &GOLDEN[..200]] {
-        assert!(matches!(Manifest::from_json(text), Err(ManifestError::Malformed(_))), "{text}");
+        assert_matches!(Manifest::from_json(text), Err(ManifestError::Malformed(_)), "{text}");
     }
     assert!(!compare(&edited("'bag'", r"'\u001b[2J'"), &golden()).unwrap().to_string().contains('\x1b'));
 }

@@ -2,6 +2,8 @@
 
 mod client;
 
+use std::assert_matches;
+
 use millet::{Memory, Node, config::Config, prelude::*, world::World};
 use millet_testkit::until_async;
 use serde::{Deserialize, Serialize};
@@ -161,7 +163,7 @@ async fn a_leaving_gateway_refuses_newcomers_and_its_client_resumes_from_a_datag
     let moving = async {
         ada.until("millet.move").await;
         let refusal = dial(&old_offer).await.unwrap_err();
-        assert!(matches!(refusal, quinn::ConnectionError::ConnectionClosed(_)), "{refusal}");
+        assert_matches!(refusal, quinn::ConnectionError::ConnectionClosed(_), "{refusal}");
         let mut moved = Client::greet(&offer(&new).await, ORIGIN).await;
         let secret = &ada.greeting["sys"]["millet"]["secret"];
         let resume = json!({ "user": "ada", "secrets": [secret], "positions": { "": position } });

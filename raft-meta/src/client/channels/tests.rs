@@ -1,5 +1,7 @@
 //! Which member a client tries next.
 
+use std::assert_matches;
+
 use super::*;
 use crate::Process;
 
@@ -12,11 +14,11 @@ fn backoff_grows_and_is_bounded() {
 
 #[test]
 fn only_a_member_that_says_so_has_surely_not_done_it() {
-    assert!(matches!(Failure::of(&Status::unavailable("x")), Failure::Maybe(_)));
+    assert_matches!(Failure::of(&Status::unavailable("x")), Failure::Maybe(_));
     let mut s = Status::unavailable("x");
     s.metadata_mut().insert(NOT_DONE_HEADER, "1".parse().unwrap());
-    assert!(matches!(Failure::of(&s), Failure::NotDone(_)));
-    assert!(matches!(Failure::of(&Status::failed_precondition("x")), Failure::Refused(_)));
+    assert_matches!(Failure::of(&s), Failure::NotDone(_));
+    assert_matches!(Failure::of(&Status::failed_precondition("x")), Failure::Refused(_));
 }
 
 /// A refusal of the right member says nothing about its address.

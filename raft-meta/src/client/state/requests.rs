@@ -320,6 +320,8 @@ impl Request for Indexes {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use millet_core::{
         Epoch, GrainId, GrainType, MemoryStore, SessionId,
         store::{Change, Token, Version, Write},
@@ -344,18 +346,18 @@ mod tests {
             value: None,
             entries: None,
         };
-        assert!(matches!(Ops::repeated(&write, "lost", fenced()), Err(StoreError::Unknown(_))));
+        assert_matches!(Ops::repeated(&write, "lost", fenced()), Err(StoreError::Unknown(_)));
         let (full, moved) = (Err(StoreError::Full("quota".into())), Err(StoreError::Moved("db".into())));
-        assert!(matches!(Ops::repeated(&write, "lost", full), Err(StoreError::Unknown(_))));
+        assert_matches!(Ops::repeated(&write, "lost", full), Err(StoreError::Unknown(_)));
         assert_eq!(Ops::repeated(&write, "lost", moved.clone()), moved);
         let write = Write { grain: &grain, slot: &slot, shard: None, token, version: Version(0) };
         let part = Part::new(write, Change::Clear).handed_over(&MemoryStore::new());
         let [check, change] =
             [part.to_check(), part].map(|part| Op::Commit(Commit::new(vec![part]).expect("valid")));
         assert_eq!(Ops::repeated(&check, "lost", fenced()), fenced());
-        assert!(matches!(Ops::repeated(&change, "lost", Err(unsupported())), Err(StoreError::Unknown(_))));
+        assert_matches!(Ops::repeated(&change, "lost", Err(unsupported())), Err(StoreError::Unknown(_)));
         // An open has written nothing, and its refusal shows that a later activation exists.
         let open = Op::Open { grain, slot, token };
-        assert!(matches!(Ops::repeated(&open, "lost", fenced()), Err(StoreError::Fenced { .. })));
+        assert_matches!(Ops::repeated(&open, "lost", fenced()), Err(StoreError::Fenced { .. }));
     }
 }

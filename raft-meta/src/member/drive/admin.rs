@@ -275,13 +275,15 @@ fn begun(plan: Vec<Decision>, applied: Applied) -> Result<Vec<Decision>, AdminEr
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// A caller takes a refusal to mean that nothing was changed.
     #[test]
     fn a_move_whose_outcome_is_not_known_is_no_refusal() {
         assert!(moved(Ok(Reply::Decided(vec![true]))).is_ok());
-        assert!(matches!(moved(Ok(Reply::Decided(vec![false]))), Err(AdminError::Refused(_))));
+        assert_matches!(moved(Ok(Reply::Decided(vec![false]))), Err(AdminError::Refused(_)));
         let late = || Err(ProposeError::Unknown("not committed in time".into()));
         let told = [moved(late()), done(late()), begun(Vec::new(), late()).map(|_| ())];
         for told in told {

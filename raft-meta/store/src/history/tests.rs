@@ -1,8 +1,11 @@
 //! What a history tells, kept beside the tests' machine.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
+use std::{
+    assert_matches,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use millet_core::{
@@ -224,7 +227,7 @@ fn a_history_is_bounded_and_says_where_it_begins() {
     assert!(!gap(Since::Revision(Revision(10)), ALL) && !gap(Since::Number(11), ALL));
     assert!(!gap(Since::Number(0), &[Kind::Leader]), "of leaders everything is known");
     let all = history.page(Since::Number(0), &kinds(&[Kind::Leader]), 9);
-    assert!(matches!(&all.events[..], [e] if e.number == 1 && e.time_ms == 5), "{all:?}");
+    assert_matches!(&all.events[..], [e] if e.number == 1 && e.time_ms == 5, "{all:?}");
 
     // Gathered in pieces, while entries go on to be applied: as if it had been read at once, at the end.
     let mut scan = LeaseScan::of(key(1));
@@ -408,8 +411,7 @@ fn entries_replayed_at_start_have_no_time_and_the_state_is_the_same() {
     assert_eq!(record.lease(lease(1)).events[0].time_ms, 0, "replayed");
     assert_eq!(record.lease(lease(3)).events[0].time_ms, 777);
     let page = record.page(Since::Number(0), &kinds(&[Kind::Member]), 9);
-    assert!(
-        matches!(&page.events[..], [e] if matches!(&e.what, What::Member { step: "begun", text } if text.contains("member 4 at h:1"))),
+    assert_matches!(&page.events[..], [e] if matches!(&e.what, What::Member { step: "begun", text } if text.contains("member 4 at h:1")),
         "the repeat is not told: {page:?}"
     );
     assert!(told.has_changed().unwrap() && *told.borrow_and_update() == page.upto);

@@ -1,6 +1,6 @@
 //! What one step of the machine may hold or look at, and what it takes for a mark.
 
-use std::sync::atomic::Ordering;
+use std::{assert_matches, sync::atomic::Ordering};
 
 use super::{
     map::{next, opened},
@@ -18,7 +18,7 @@ fn g6_a_reply_has_as_many_values_as_fit_and_whoever_waits_asks_for_the_rest() {
     next(&mut group, (0..3).map(large));
     assert_eq!(next(&mut group, (0..3).map(|n| open(n, token(6)))).len(), 2);
     let late = next(&mut group, [save(2, token(5), 1, None)]);
-    assert!(matches!(late[0], Err(StoreError::Fenced { .. })), "all were opened: {late:?}");
+    assert_matches!(late[0], Err(StoreError::Fenced { .. }), "all were opened: {late:?}");
     let silent = ApplyEntry { wanted: false, ..entry(5, &StateCommand::Batch(vec![open(1, token(7))])) };
     assert_eq!(group.apply(vec![silent]).unwrap(), [Bytes::new()]);
 }

@@ -1,6 +1,6 @@
 //! Copies of the state: what they cost while it changes, and what a recovery makes of one (R16).
 
-use std::sync::atomic::Ordering;
+use std::{assert_matches, sync::atomic::Ordering};
 
 use millet_store::{
     group::SnapshotSource,
@@ -104,6 +104,6 @@ fn r16_a_recovered_state_has_the_values_and_takes_no_token_of_the_old_cluster() 
     let mut newer = token(4);
     newer.epoch.grant.generation = 9;
     let got = next(&mut group, [open(7, token(900)), open(0, newer)]);
-    assert!(matches!(got[0], Err(StoreError::Fenced { .. })), "{got:?}");
+    assert_matches!(got[0], Err(StoreError::Fenced { .. }), "{got:?}");
     assert_eq!(got[1], Ok(Done::Stored(Stored { version: Version(1), value: Some("x".into()) })));
 }

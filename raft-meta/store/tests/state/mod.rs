@@ -18,6 +18,7 @@ mod space;
 mod tables;
 
 use std::{
+    assert_matches,
     io::{self, Read},
     path::Path,
     process::{Command, Stdio},
@@ -151,7 +152,7 @@ fn operations_of_one_batch_see_each_other() {
     );
     assert_eq!(got[1], Ok(Done::Written(Version(1))));
     assert_eq!(got[2], Ok(Done::Stored(Stored { version: Version(1), value })));
-    assert!(matches!(got[3], Err(StoreError::Fenced { .. })));
+    assert_matches!(got[3], Err(StoreError::Fenced { .. }));
 }
 
 #[test]
@@ -188,7 +189,7 @@ fn r2_a_floor_outlives_its_session_while_a_lower_token_may_live() {
     results(&mut group, 1, vec![open(1, of(9, 12)), open(1, of(7, 20))]);
     group.apply(vec![entry(2, &StateCommand::OldestLiving(SessionId(9)))]).unwrap();
     let late = results(&mut group, 3, vec![save(1, of(9, 12), 0, Some(Bytes::from_static(b"late")))]);
-    assert!(matches!(late[0], Err(StoreError::Fenced { .. })), "{late:?}");
+    assert_matches!(late[0], Err(StoreError::Fenced { .. }), "{late:?}");
     group.apply(vec![entry(4, &StateCommand::OldestLiving(SessionId(21)))]).unwrap();
     assert!(!keys(&content(&mut group)).iter().any(|k| k[0] == b'h'), "then it guards against nobody");
 }

@@ -1,5 +1,7 @@
 //! Tables, inboxes and the seal where the conformance suite cannot look: sweeps, recoveries, races and bounds.
 
+use std::assert_matches;
+
 use millet_core::store::{Change, Commit, MoveSource, Outgoing, Part, RowRange};
 use millet_proto::state::{Found, Query};
 use millet_store::state::{recover, survey};
@@ -69,7 +71,7 @@ async fn r3_moved_is_said_only_of_a_write_that_was_never_stored() {
     store.apply(&StateCommand::Batch([&writes[..], &[open(3, token(6))]].concat()));
     store.seal("db", false).await.unwrap();
     let again = writes.map(|op| store.carry_out(op));
-    assert!(matches!(again, [Ok(_), Ok(_), Err(StoreError::Fenced { .. })]), "{again:?}");
+    assert_matches!(again, [Ok(_), Ok(_), Err(StoreError::Fenced { .. })]);
     for version in [1, 2] {
         assert_eq!(store.carry_out(save(2, token(5), version, None)), Err(StoreError::Moved("db".into())));
     }

@@ -139,6 +139,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use futures::FutureExt as _;
     use millet_codec::calls::{decode_named, encode_named};
 
@@ -154,6 +156,6 @@ mod tests {
         assert_eq!(send_marked(value.clone(), older).now_or_never(), Some(Ok("1".into())));
         let secret = value.with_recipients(Recipients::Except(["bob".into()].into())).unwrap();
         let refused = send_marked(secret, older).now_or_never().unwrap().unwrap_err();
-        assert!(matches!(refused.kind(), ErrorKind::Unavailable { .. }));
+        assert_matches!(refused.kind(), ErrorKind::Unavailable { .. });
     }
 }

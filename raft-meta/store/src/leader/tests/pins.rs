@@ -1,5 +1,7 @@
 //! Pinned shards: they are with their node whenever it may be chosen, and with another one otherwise.
 
+use std::assert_matches;
+
 use millet_core::{GrainType, SessionId, ShardId, model::ShardState};
 use proptest::prelude::*;
 
@@ -80,9 +82,7 @@ fn r8_a_hand_over_away_from_a_pins_node_is_redirected_or_taken_back() {
     let plan = planner.plan(&rig.machine, at(1));
     assert_eq!(on(&plan, shard), Some(ShardSet::Revoke { to: c }));
     assert!(rig.decide(plan).iter().all(|applied| *applied));
-    assert!(
-        matches!(rig.rank_row(shard), ShardState::Revoking { session, to, .. } if session == a && to == c)
-    );
+    assert_matches!(rig.rank_row(shard), ShardState::Revoking { session, to, .. } if session == a && to == c);
     answer_revokes(&mut rig);
     assert_eq!(rig.rank_row(shard).holder().unwrap().0, c);
 }

@@ -1,6 +1,6 @@
 //! Shard plans: R8 and R27 through apply.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{assert_matches, collections::BTreeMap, time::Duration};
 
 use millet_core::{BootTime, NodeId, SessionId, limits, model::ShardState};
 use proptest::prelude::*;
@@ -177,7 +177,7 @@ fn r8_a_revoke_towards_a_dead_receiver_is_redirected_or_taken_back() {
     assert_eq!(on(&plan), Some(ShardSet::Cancel));
     rig.op(Op::Drain { session: a });
     let plan = planner.plan(&rig.machine, at(3));
-    assert!(matches!(on(&plan), Some(ShardSet::Revoke { to }) if to == b || to == c), "{plan:?}");
+    assert_matches!(on(&plan), Some(ShardSet::Revoke { to }) if to == b || to == c, "{plan:?}");
 }
 
 /// A decision made before the row changed is refused by apply: two leaders cannot undo each other.
@@ -376,7 +376,7 @@ fn r8_a_shard_moved_by_hand_stays_until_its_node_goes() {
         assert_eq!(decision.set, ShardSet::Revoke { to });
         assert_eq!(rig.decide(vec![decision]), [true]);
         planner.steered(&wish(shard, to), at(1));
-        assert!(matches!(rig.rank_row(shard), ShardState::Revoking { session, .. } if session == from));
+        assert_matches!(rig.rank_row(shard), ShardState::Revoking { session, .. } if session == from);
         assert_eq!(planner.steer(&rig.machine, &wish(shard, to), at(1)), Ok(None), "on its way already");
         answer_revokes(&mut rig);
         assert_eq!(rig.rank_row(shard).holder().unwrap().0, to);

@@ -1,5 +1,7 @@
 //! What the machine keeps is bounded (G6): each limit is reached, and then passed by one.
 
+use std::assert_matches;
+
 use millet_core::{
     limits,
     model::{Change, SessionState},
@@ -22,7 +24,7 @@ fn g6_a_session_beyond_the_limit_is_refused() {
     let last = rig.open(1, realm());
     assert_eq!(rig.machine.oldest_session(), Some(last));
     let more = Open { incarnation: 2, attempt: 1, node: node(2, realm()), ttl_ms: TTL };
-    assert!(matches!(rig.open_as(more), Reply::Refused(why) if why.contains("the limit")));
+    assert_matches!(rig.open_as(more), Reply::Refused(why) if why.contains("the limit"));
 }
 
 #[test]

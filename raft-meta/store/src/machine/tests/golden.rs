@@ -1,5 +1,7 @@
 //! Bytes that must not change: every command and reply as it stands in logs and on the wire.
 
+use std::assert_matches;
+
 use millet_core::{
     lease::Holder,
     model::{Verdict, WorkerLease},
@@ -150,7 +152,7 @@ fn other_bytes_are_refused() {
     let newer = [&[FORMAT + 1], &good[1..]].concat();
     assert_eq!(Command::decode(&newer), Err(CodecError::Version { what: "command", found: FORMAT + 1 }));
     for damaged in [&good[..good.len() - 1], &[&good[..], &[0]].concat()[..], &[FORMAT, 0xFF]] {
-        assert!(matches!(Command::decode(damaged), Err(CodecError::Damaged { .. })), "{damaged:?}");
+        assert_matches!(Command::decode(damaged), Err(CodecError::Damaged { .. }), "{damaged:?}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Labels as apply keeps them, and what may be one.
 
+use std::assert_matches;
+
 use super::*;
 
 fn label(node: &str, changes: &[(&str, Option<&str>)]) -> Command {
@@ -25,9 +27,7 @@ fn rig() -> Rig {
 fn r24_a_label_waits_for_its_feature_level() {
     let mut rig = Rig::new();
     rig.run(Command::FeatureLevel(PINS_LEVEL - 1));
-    assert!(
-        matches!(rig.run(label("n1", &[("a", Some("1"))])), Reply::Refused(why) if why.contains("level 5"))
-    );
+    assert_matches!(rig.run(label("n1", &[("a", Some("1"))])), Reply::Refused(why) if why.contains("level 5"));
     assert_eq!(labels(&rig.machine, "n1"), None);
 }
 

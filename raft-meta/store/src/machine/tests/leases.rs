@@ -1,5 +1,7 @@
 //! Grain leases: R1 (as far as the store shows it), R11, R23, R24, R31, end by reference, sweep.
 
+use std::assert_matches;
+
 use millet_core::{lease::Holder, model::Ownership};
 
 use super::*;
@@ -71,9 +73,9 @@ fn the_end_of_a_session_frees_by_reference() {
 fn r24_one_grant_per_grain_per_entry() {
     let (mut rig, a, b) = two();
     let results = rig.batch(vec![acquire(1, a), Op::Close { session: a }, acquire(1, b)]);
-    assert!(matches!(results[0], OpResult::Granted { .. }));
+    assert_matches!(results[0], OpResult::Granted { .. });
     assert_eq!(results[2], OpResult::Retry);
-    assert!(matches!(rig.acquire(1, b), OpResult::Granted { .. }));
+    assert_matches!(rig.acquire(1, b), OpResult::Granted { .. });
 }
 
 /// The same with a release in between; and a move cannot follow an acquire in one entry either.
@@ -83,7 +85,7 @@ fn r24_a_release_in_the_same_entry_does_not_make_room() {
     let grant = Grant { generation: 3, index: rig.index + 1 };
     let results = rig.batch(vec![acquire(1, a), release(1, a, grant), acquire(1, b), acquire(2, b)]);
     assert_eq!(results[2], OpResult::Retry);
-    assert!(matches!(results[3], OpResult::Granted { .. }), "other grains are not concerned");
+    assert_matches!(results[3], OpResult::Granted { .. }, "other grains are not concerned");
     let grant = Grant { generation: 3, index: rig.index + 1 };
     let results = rig.batch(vec![acquire(3, a), move_to(3, a, grant, b)]);
     assert_eq!(results[1], OpResult::Retry);
@@ -126,13 +128,13 @@ fn r23_previous_is_forgotten_with_the_row() {
     let new = rig.granted(1, b);
     rig.op(release(1, b, new));
     let again = rig.acquire(1, a);
-    assert!(matches!(again, OpResult::Granted { previous: None, .. }), "{again:?}");
+    assert_matches!(again, OpResult::Granted { previous: None, .. });
     let OpResult::Granted { grant, .. } = again else { panic!() };
     rig.op(move_to(1, a, grant, b));
     rig.op(Op::Close { session: b });
     rig.granted(1, a);
     let over_a_dead_row = rig.acquire(1, a);
-    assert!(matches!(over_a_dead_row, OpResult::Granted { previous: None, .. }), "{over_a_dead_row:?}");
+    assert_matches!(over_a_dead_row, OpResult::Granted { previous: None, .. });
 }
 
 /// A Move that cannot be granted still gives the grant up: the mover never runs under it again.
@@ -152,12 +154,12 @@ fn r23_a_session_whose_drain_is_taken_back_may_receive_again() {
     let (mut rig, a, b) = two();
     let (kept, moved) = (rig.granted(1, b), rig.granted(2, a));
     rig.op(Op::Drain { session: b });
-    assert!(matches!(rig.op(Op::Undrain { session: b }), OpResult::Refused(_)), "the level is not in force");
+    assert_matches!(rig.op(Op::Undrain { session: b }), OpResult::Refused(_), "the level is not in force");
     rig.run(Command::FeatureLevel(UNDRAIN_LEVEL));
     assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::Done);
     assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::Done, "harmless twice");
     assert_eq!(rig.machine.holder(key(1)).map(|h| h.grant), Some(kept));
-    assert!(matches!(rig.op(move_to(2, a, moved, b)), OpResult::Granted { .. } | OpResult::Held(_)));
+    assert_matches!(rig.op(move_to(2, a, moved, b)), OpResult::Granted { .. } | OpResult::Held(_));
     rig.op(Op::Close { session: b });
     assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::NotAlive(b), "dead is final");
 }
@@ -168,10 +170,10 @@ fn r11_leases_only_for_leased_types_that_the_session_declares() {
     let mut rig = Rig::new();
     let a = rig.join(1);
     let rank = Op::Acquire { key: key(1), ty: ty("Rank"), session: a };
-    assert!(matches!(rig.op(rank), OpResult::Refused(_)));
+    assert_matches!(rig.op(rank), OpResult::Refused(_));
     let other = rig.open(2, vec![decl("Player", Ownership::Sharded { shards: 4 })]);
     rig.tick(0, &[a, other]);
-    assert!(matches!(rig.acquire(1, other), OpResult::Refused(_)));
+    assert_matches!(rig.acquire(1, other), OpResult::Refused(_));
     let row = rig.machine.type_entry(ty("Player")).unwrap().row();
     assert_eq!(row.ownership, Ownership::Leased, "the first declaration makes the row");
 }

@@ -1,5 +1,7 @@
 //! Changes of members as the log has them (R34): from where there is no way back, and what came of them.
 
+use std::assert_matches;
+
 use super::*;
 
 fn begin(rig: &mut Rig, add: Option<&str>, remove: Option<u64>) -> MemberChange {
@@ -60,7 +62,7 @@ fn r34_the_end_of_a_change_names_what_was_carried_out() {
     assert_eq!(rig.machine.member_leaver(), Some("m4:1"));
     // Who coordinates learns that it was given up, and cannot say that the other was done.
     assert_eq!(changed(step(&mut rig, no_return(joins.id))), undone);
-    assert!(matches!(step(&mut rig, MemberStep::Ended { change: joins.clone() }), Reply::Refused(_)));
+    assert_matches!(step(&mut rig, MemberStep::Ended { change: joins.clone() }), Reply::Refused(_));
     assert_eq!(step(&mut rig, MemberStep::Ended { change: undone.clone() }), Reply::Done);
     let replaces = begin(&mut rig, Some("m5:1"), Some(3));
     assert_eq!(rig.machine.member_leaver(), None);
@@ -97,7 +99,7 @@ fn r34_a_change_takes_the_first_data_directory_and_no_other() {
     let undone = changed(step(&mut rig, MemberStep::Cancel { id: change.id }));
     assert_eq!(rig.machine.member_comes(), None);
     let late = step(&mut rig, MemberStep::Comes { id: change.id, node: 7 });
-    assert!(matches!(late, Reply::Refused(_)), "nobody comes any more: {late:?}");
+    assert_matches!(late, Reply::Refused(_), "nobody comes any more: {late:?}");
     step(&mut rig, MemberStep::Ended { change: undone });
     let next = begin(&mut rig, Some("m4:1"), None);
     assert_eq!(changed(step(&mut rig, MemberStep::Comes { id: next.id, node: 8 })), next);
@@ -146,7 +148,7 @@ fn r34_while_a_change_is_under_way_only_its_own_repeat_and_its_own_steps_are_tak
     for other in
         [begins(Some("m5:1"), Some(3)), begins(Some("m4:1"), None), MemberStep::Cancel { id }, no_return(id)]
     {
-        assert!(matches!(step(&mut rig, other.clone()), Reply::Refused(_)), "{other:?}");
+        assert_matches!(step(&mut rig, other.clone()), Reply::Refused(_), "{other:?}");
     }
 }
 
@@ -168,7 +170,7 @@ fn r34_a_change_is_given_up_late_only_if_no_step_was_allowed_since_the_fence() {
     let fenced = rig.machine.revision().0;
     step(&mut rig, no_return(change.id));
     assert_eq!(restored(&rig.machine), rig.machine);
-    assert!(matches!(step(&mut rig, MemberStep::GiveUp { id: change.id, fenced }), Reply::Refused(_)));
+    assert_matches!(step(&mut rig, MemberStep::GiveUp { id: change.id, fenced }), Reply::Refused(_));
     assert_eq!(rig.machine.member_change(), Some(&change));
     let undone = changed(step(&mut rig, MemberStep::GiveUp { id: change.id, fenced: fenced + 1 }));
     assert_eq!((undone.add.as_ref(), undone.remove), (None, Some(4)));
@@ -186,7 +188,7 @@ fn r34_a_member_stands_by_until_it_goes_or_the_next_one_is_added() {
         assert_eq!(restored(&rig.machine), rig.machine);
         rig.machine.standby_member()
     };
-    assert!(matches!(step(&mut rig(STANDBY_LEVEL - 1), stand_by("m4:1")), Reply::Refused(_)));
+    assert_matches!(step(&mut rig(STANDBY_LEVEL - 1), stand_by("m4:1")), Reply::Refused(_));
     let mut rig = rig(STANDBY_LEVEL);
     let first = changed(step(&mut rig, stand_by("m4:1")));
     let undone = changed(step(&mut rig, MemberStep::Cancel { id: first.id }));
@@ -195,9 +197,9 @@ fn r34_a_member_stands_by_until_it_goes_or_the_next_one_is_added() {
     let first = changed(step(&mut rig, stand_by("m5:1")));
     assert_eq!(changed(step(&mut rig, stand_by("m5:1"))), first, "the same wish again");
     let with_a_vote = MemberStep::Begin { above: 3, add: Some("m5:1".into()), remove: None };
-    assert!(matches!(step(&mut rig, with_a_vote), Reply::Refused(_)));
+    assert_matches!(step(&mut rig, with_a_vote), Reply::Refused(_));
     assert_eq!(end(&mut rig, first), Some(5));
-    assert!(matches!(step(&mut rig, stand_by("m6:1")), Reply::Refused(_)), "one at a time");
+    assert_matches!(step(&mut rig, stand_by("m6:1")), Reply::Refused(_), "one at a time");
 
     let replaces = begin(&mut rig, Some("m6:1"), Some(3));
     assert_eq!(end(&mut rig, replaces), Some(5));

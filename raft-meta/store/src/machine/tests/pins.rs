@@ -1,5 +1,7 @@
 //! Pins as apply keeps them.
 
+use std::assert_matches;
+
 use super::*;
 
 fn pin(shard: u32, node: Option<&str>) -> Command {
@@ -24,7 +26,7 @@ fn r24_a_pin_waits_for_its_feature_level() {
     let mut rig = Rig::new();
     rig.join(1);
     rig.run(Command::FeatureLevel(PINS_LEVEL - 1));
-    assert!(matches!(rig.run(pin(3, Some("n1"))), Reply::Refused(why) if why.contains("feature level 5")));
+    assert_matches!(rig.run(pin(3, Some("n1"))), Reply::Refused(why) if why.contains("feature level 5"));
     assert_eq!(pins(&rig.machine), []);
 }
 
@@ -56,7 +58,7 @@ fn pins_are_bounded() {
     };
     let count = u32::try_from(PINS).unwrap();
     (0..count).for_each(|shard| assert_eq!(rig.run(many(shard)), Reply::Done));
-    assert!(matches!(rig.run(many(count)), Reply::Refused(why) if why.contains("the limit")));
+    assert_matches!(rig.run(many(count)), Reply::Refused(why) if why.contains("the limit"));
     let other = Pinning { ty: ty("Many"), shard: ShardId(0), node: Some("other".into()) };
     assert_eq!(rig.run(Command::Pin(other)), Reply::Done);
     assert_eq!(rig.machine.pins().count(), PINS);
@@ -66,7 +68,7 @@ fn pins_are_bounded() {
 #[test]
 fn r11_a_new_shard_count_ends_the_pins_of_its_type() {
     let mut rig = rig();
-    assert!(matches!(rig.run(pin(8, Some("n1"))), Reply::Refused(_)), "they are 0 to 7");
+    assert_matches!(rig.run(pin(8, Some("n1"))), Reply::Refused(_), "they are 0 to 7");
     rig.run(pin(3, Some("n1")));
     let set = |shards| Command::TypeSet {
         ty: GrainType::new("Rank").unwrap(),

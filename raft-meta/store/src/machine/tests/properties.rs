@@ -1,7 +1,7 @@
 //! Random command sequences against what nodes believe: one living owner, grants that only rise,
 //! the same result on every member.
 
-use std::collections::BTreeMap;
+use std::{assert_matches, collections::BTreeMap};
 
 use millet_core::model::{Change, SessionState};
 use proptest::prelude::*;
@@ -203,8 +203,9 @@ fn check(machine: &Machine, beliefs: &Beliefs) {
             continue;
         }
         let state = machine.session(*session).unwrap().state;
-        assert!(
-            matches!(state, SessionState::Alive | SessionState::Draining),
+        assert_matches!(
+            state,
+            SessionState::Alive | SessionState::Draining,
             "{session} holds while {state:?}"
         );
         if let Owned::Grain(key) = owned {

@@ -1,6 +1,6 @@
 //! Changes of a type's number of shards (D6), with the leader's planner.
 
-use std::time::Duration;
+use std::{assert_matches, time::Duration};
 
 use millet_core::{
     BootTime,
@@ -66,7 +66,7 @@ fn table(rig: &Rig) -> (usize, usize) {
 fn refusal(rig: &mut Rig, command: Command, words: &str) {
     let before = rig.machine.state.counts.clone();
     let reply = rig.run(command);
-    assert!(matches!(&reply, Reply::Refused(why) if why.contains(words)), "{reply:?}");
+    assert_matches!(&reply, Reply::Refused(why) if why.contains(words));
     assert_eq!(rig.machine.state.counts, before);
 }
 

@@ -1,5 +1,7 @@
 //! Sessions, cluster time, the watch of ended sessions, snowflake workers: R6, R7, R17, R33.
 
+use std::assert_matches;
+
 use millet_core::{limits, model::SessionState};
 
 use super::*;
@@ -22,7 +24,7 @@ fn init_comes_first_and_once() {
     assert!(matches!(reply, Reply::Refused(_)) && event.is_none());
     let mut rig = Rig::new();
     let other = Init { cluster: "c2".into(), secret: Secret([0; 16]), generation: 9 };
-    assert!(matches!(rig.run(Command::Init(other)), Reply::Refused(_)));
+    assert_matches!(rig.run(Command::Init(other)), Reply::Refused(_));
     assert_eq!(rig.machine.cluster().unwrap().cluster, "c1");
     let same = rig.machine.cluster().unwrap().clone();
     assert_eq!(format!("{:?}", same.secret), "Secret(..)");
@@ -99,7 +101,7 @@ fn r7_an_opened_session_is_granted_nothing_until_renewed() {
     assert_eq!(rig.op(move_to(1, a, grant, fresh)), OpResult::NotAlive(fresh));
     rig.tick(0, &[fresh]);
     assert_eq!(rig.machine.session(fresh).unwrap().state, SessionState::Alive);
-    assert!(matches!(rig.acquire(1, fresh), OpResult::Granted { .. }));
+    assert_matches!(rig.acquire(1, fresh), OpResult::Granted { .. });
 }
 
 /// The same incarnation and attempt is the same session, also when the request arrives again after its end.
@@ -121,7 +123,7 @@ fn r7_a_higher_attempt_ends_the_lower_ones() {
     let first = opened(rig.open_as(open(77, 1))).session;
     let second = opened(rig.open_as(open(77, 2))).session;
     assert!(rig.machine.is_ended(first) && rig.machine.session(second).is_some());
-    assert!(matches!(rig.open_as(open(77, 1)), Reply::Refused(_)));
+    assert_matches!(rig.open_as(open(77, 1)), Reply::Refused(_));
     assert_eq!(rig.machine.sessions().count(), 1);
 }
 
@@ -277,8 +279,8 @@ fn the_last_member_id_and_the_last_generation_are_refused() {
     let begin = |above, add: Option<&str>| {
         Command::Members(MemberStep::Begin { above, add: add.map(str::to_owned), remove: Some(1) })
     };
-    assert!(matches!(rig.run(begin(u64::MAX, Some("d:1"))), Reply::Refused(why) if why.contains("last id")));
-    assert!(matches!(rig.run(begin(u64::MAX, None)), Reply::Change(MemberChange { add: None, .. })));
+    assert_matches!(rig.run(begin(u64::MAX, Some("d:1"))), Reply::Refused(why) if why.contains("last id"));
+    assert_matches!(rig.run(begin(u64::MAX, None)), Reply::Change(MemberChange { add: None, .. }));
 
     let mut machine = Machine::new();
     let init = Init { cluster: "c1".into(), secret: Secret([7; 16]), generation: u32::MAX };
@@ -289,7 +291,7 @@ fn the_last_member_id_and_the_last_generation_are_refused() {
     );
     let ty = machine.types().next().expect("declared").1.row().ty.clone();
     let (reply, _) = machine.apply(3, Command::TypeSet { ty, ownership: Ownership::Sharded { shards: 77 } });
-    assert!(matches!(reply, Reply::Refused(why) if why.contains("generation")));
+    assert_matches!(reply, Reply::Refused(why) if why.contains("generation"));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Shard rows: R8 and R11.
 
+use std::assert_matches;
+
 use millet_core::model::{Change, Ownership};
 
 use super::*;
@@ -130,7 +132,7 @@ fn r11_a_new_shard_count_waits_for_the_owners_of_the_old_shards() {
         ownership: Ownership::Sharded { shards },
     };
     let (_, event) = rig.run_for_event(set(16));
-    assert!(matches!(&event.unwrap().changes[..], [Change::Type(row)] if row.generation == 4));
+    assert_matches!(&event.unwrap().changes[..], [Change::Type(row)] if row.generation == 4);
     let new = rig.open(3, vec![decl("Rank", Ownership::Sharded { shards: 16 })]);
     rig.tick(0, &[a, new]);
     assert_eq!(rig.decide(vec![old]), [false]);
@@ -193,7 +195,7 @@ fn r11_shards_of_an_old_generation_block_the_new_one_until_their_own_session_end
         ty: GrainType::new("Rank").unwrap(),
         ownership: Ownership::Sharded { shards },
     };
-    assert!(matches!(rig.run(set(0)), Reply::Refused(_)));
+    assert_matches!(rig.run(set(0)), Reply::Refused(_));
     assert_eq!(rig.run(set(4)), Reply::Done);
     assert_eq!(rig.machine.unpinned(), Revision(0), "it had no pin to lose");
     for (session, blocked) in [(b, true), (a, false)] {

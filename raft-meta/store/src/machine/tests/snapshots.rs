@@ -1,6 +1,7 @@
 //! Snapshots: complete, deterministic, checked; and the group that the Raft adapter drives.
 
 use std::{
+    assert_matches,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     sync::{Arc, Mutex},
 };
@@ -95,11 +96,9 @@ fn the_group_applies_publishes_and_restores() {
     let mut group = MetaGroup::new(move |published| to.lock().unwrap().push(published));
     let replies = group.apply(vec![entry(1, Some(init())), entry(2, None), entry(3, Some(open()))]).unwrap();
     assert_eq!((replies.len(), replies[1].len()), (3, 0));
-    assert!(matches!(Reply::decode(&replies[2]), Ok(Reply::Opened(Opened { session: SessionId(3), .. }))));
+    assert_matches!(Reply::decode(&replies[2]), Ok(Reply::Opened(Opened { session: SessionId(3), .. })));
     assert_eq!(group.applied().index, 3);
-    assert!(
-        matches!(&seen.lock().unwrap()[..], [Published::Applied { revision: Revision(3), events }] if events.len() == 1)
-    );
+    assert_matches!(&seen.lock().unwrap()[..], [Published::Applied { revision: Revision(3), events }] if events.len() == 1);
 
     let mut snapshot = group.snapshot().unwrap();
     group.apply(vec![entry(4, None)]).unwrap();

@@ -1,5 +1,7 @@
 //! What runs, waits or is parked, and the counts of deaths.
 
+use std::assert_matches;
+
 use millet_core::{SessionId, store::MessageId};
 
 use super::grain;
@@ -28,7 +30,7 @@ impl Inbox {
     /// A try of a message fails. Waits for the next, and returns how long.
     fn fail(&mut self, number: u64, fault: Fault, took_ms: u64, deaths: (u64, u64)) -> u64 {
         let (mut pass, end_ms) = (self.pass(), self.now_ms + took_ms);
-        assert!(matches!(pass.step(id(number), &grain(1)), Step::Run | Step::Retry));
+        assert_matches!(pass.step(id(number), &grain(1)), Step::Run | Step::Retry);
         let failed = Failed {
             fault,
             why: "no".into(),

@@ -1,5 +1,7 @@
 //! Locks, members, verdicts, and the merging of commits.
 
+use std::assert_matches;
+
 use millet_core::{
     Epoch, ErrorKind, Grant, SessionId, limits,
     store::{Change, MessageId, Outgoing, Part, StoreError, Token, Version, Write},
@@ -160,7 +162,7 @@ fn t4_the_last_call_of_one_hold_counts_and_a_second_hold_aborts() {
     assert_eq!((&members.held[..], &members.abort), (&[member(1, 0, 3, Change::Check)][..], &None));
     let mut again = members.clone();
     again.add(member(1, 1, 1, Change::Check));
-    assert!(matches!((again.abort, again.held.len()), (Some(Abort::Retryable(_)), 2)));
+    assert_matches!((again.abort, again.held.len()), (Some(Abort::Retryable(_)), 2));
     for key in 2..=257 {
         members.add(member(key, 0, 1, Change::Check));
         assert_eq!(members.abort.is_some(), key == 257);
