@@ -138,7 +138,8 @@ impl Session {
 
     fn show(&self) -> Result<Show, Trouble> {
         let Some(token) = &self.places.admin.token else { return Ok(Show(None)) };
-        let Ok(mut value) = AsciiMetadataValue::try_from(format!("Bearer {}", token.expose())) else {
+        let Ok(mut value) = AsciiMetadataValue::try_from(format!("Bearer {}", token.expose()).into_bytes())
+        else {
             return Err(Trouble::usage(BadAddress::Token.to_string(), "name another file with --token-file"));
         };
         value.set_sensitive(true);

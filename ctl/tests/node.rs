@@ -134,8 +134,8 @@ async fn a_secured_node_wants_an_authority_and_a_token_from_files_or_the_environ
     let (dir, home) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let file = |name: &str| home.path().join(name).display().to_string();
     let (ca, token, tokens) = (file("ca/ca.pem"), file("token"), file("tokens"));
-    std::fs::write(&token, "0123456789abcdef\n").expect("written");
-    std::fs::write(&tokens, "operate 0123456789abcdef\n").expect("written");
+    std::fs::write(&token, "0123456789abcdeñ\n").expect("written");
+    std::fs::write(&tokens, "operate 0123456789abcdeñ\n").expect("written");
     let security =
         SecuritySettings { dev_ca_dir: file("ca"), tokens_file: tokens, ..SecuritySettings::default() };
     let (_node, api, admin) = secured(dir.path(), security).await;
@@ -154,7 +154,7 @@ async fn a_secured_node_wants_an_authority_and_a_token_from_files_or_the_environ
     assert!(code == Some(5) && said[0].contains("not authenticated"), "{said:?}");
 
     let flags = ["--ca", &ca, "--token-file", &token];
-    let env = [("MILLET_CA_FILE", ca.as_str()), ("MILLET_TOKEN", "0123456789abcdef")];
+    let env = [("MILLET_CA_FILE", ca.as_str()), ("MILLET_TOKEN", "0123456789abcdeñ")];
     for command in [&["status"][..], &call[..]] {
         let done = run(&[&at[..], &flags[..], command].concat(), &[]).await;
         assert_eq!(done.status.code(), Some(0), "{done:?}");
@@ -166,5 +166,5 @@ async fn a_secured_node_wants_an_authority_and_a_token_from_files_or_the_environ
     let done = run(&call, &[]).await;
     assert_eq!(done.status.code(), Some(0), "by context: {done:?}");
     let written = std::fs::read_to_string(home.path().join("millet/config.toml")).expect("there");
-    assert!(written.contains("token_file") && !written.contains("0123456789abcdef"), "{written}");
+    assert!(written.contains("token_file") && !written.contains("0123456789abcdeñ"), "{written}");
 }

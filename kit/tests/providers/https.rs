@@ -13,12 +13,12 @@ async fn a_post_arrives_whole_and_any_status_is_an_answer() {
     let server = StandIn::start(|_| (302, "moved".into()));
     let form = format!("text={}", escape("a&b=+ü"));
     let request = Request::post(format!("{}/form", server.url()), "application/x-www-form-urlencoded", form);
-    let answer = client().send(request.header("authorization", "Bearer 7")).await.unwrap();
+    let answer = client().send(request.header("authorization", "Bearer 7ñ")).await.unwrap();
     assert_eq!((answer.status, answer.body), (302, b"moved".to_vec()));
     let seen = server.seen().remove(0);
     assert_eq!(
         (&*seen.method, &*seen.path, seen.header("authorization")),
-        ("POST", "/form", Some("Bearer 7"))
+        ("POST", "/form", Some("Bearer 7ñ"))
     );
     assert_eq!(seen.param("text").unwrap(), "a&b=+ü");
 }

@@ -128,7 +128,8 @@ mod tests {
         let principal = crate::grpc::Principal([caller; 32]);
         let caller = Authenticated { principal, name: String::new(), role: "call" };
         let request = http::Request::post("/shop.Till/pay").extension(caller);
-        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request =
+            headers.iter().fold(request, |request, (name, value)| request.header(*name, value.as_bytes()));
         ids.read(&request.body(()).unwrap().into_parts().0)
     }
 

@@ -162,7 +162,7 @@ impl Request {
             .header(header::ACCEPT, "application/json")
             .header(header::USER_AGENT, "millet");
         for (name, value) in self.headers {
-            request = request.header(name, value);
+            request = request.header(name, value.into_bytes());
         }
         request.body(Full::new(self.body))
     }

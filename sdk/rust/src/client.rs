@@ -254,9 +254,10 @@ fn now() -> Instant {
     sleep(Duration::ZERO).deadline()
 }
 
+/// Made from bytes, because a header made from a string must be ASCII, and a token need not be.
 fn bearer(token: &Secret) -> Result<AsciiMetadataValue, BadAddress> {
-    let mut value =
-        AsciiMetadataValue::try_from(format!("Bearer {}", token.expose())).map_err(|_| BadAddress::Token)?;
+    let mut value = AsciiMetadataValue::try_from(format!("Bearer {}", token.expose()).into_bytes())
+        .map_err(|_| BadAddress::Token)?;
     value.set_sensitive(true);
     Ok(value)
 }

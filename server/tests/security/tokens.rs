@@ -23,7 +23,8 @@ use crate::security::{
 };
 
 const CALL: Duration = Duration::from_secs(10);
-const CALLER: &str = "canary-caller-3f9d1c";
+/// A token need not be ASCII.
+const CALLER: &str = "canary-caller-ñ-3f9d1c";
 const VIEWER: &str = "canary-viewer-77aa02";
 const SCRAPER: &str = "canary-scraper-5c4a9e";
 const OPERATOR: &str = "canary-operator-c0ffee";
@@ -95,7 +96,9 @@ impl Guarded {
 fn show<T>(message: T, token: Option<&str>) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(token) = token {
-        request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().expect("ascii"));
+        request
+            .metadata_mut()
+            .insert("authorization", format!("Bearer {token}").into_bytes().try_into().expect("a header"));
     }
     request
 }

@@ -67,7 +67,7 @@ pub(super) fn read(raw: &[u8], origins: &[String]) -> Opening {
         return refused("426 Upgrade Required", "sec-websocket-version: 13\r\n");
     }
     // tungstenite reads only the first line of this name.
-    if let Ok(all) = HeaderValue::try_from(joined(&request, "connection")) {
+    if let Ok(all) = HeaderValue::try_from(joined(&request, "connection").into_bytes()) {
         request.headers_mut().insert(header::CONNECTION, all);
     }
     let (Ok(mut response), mut answer) = (create_response(&request), Vec::new()) else {
@@ -76,7 +76,7 @@ pub(super) fn read(raw: &[u8], origins: &[String]) -> Opening {
     // A client that offers subprotocols fails unless one is chosen. The packets are the same under any name.
     let offered = joined(&request, "sec-websocket-protocol");
     let first = offered.split(',').map(str::trim).find(|name| !name.is_empty());
-    if let Some(first) = first.and_then(|name| HeaderValue::try_from(name).ok()) {
+    if let Some(first) = first.and_then(|name| HeaderValue::try_from(name.as_bytes()).ok()) {
         response.headers_mut().insert(header::SEC_WEBSOCKET_PROTOCOL, first);
     }
     if write_response(&mut answer, &response).is_err() {

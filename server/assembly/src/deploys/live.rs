@@ -246,8 +246,9 @@ impl Cluster {
                 None => Ok((node.into(), endpoint.connect_lazy())),
             }
         };
-        let bearer =
-            token.as_ref().map(|token| AsciiMetadataValue::try_from(format!("Bearer {}", token.expose())));
+        let bearer = token
+            .as_ref()
+            .map(|token| AsciiMetadataValue::try_from(format!("Bearer {}", token.expose()).into_bytes()));
         let mut bearer = bearer.transpose().map_err(|_| BadAddress::Token)?;
         bearer.iter_mut().for_each(|bearer| bearer.set_sensitive(true));
         Ok(Self { channels: admin.split(',').map(str::trim).map(channel).collect::<Result<_, _>>()?, bearer })
