@@ -3,7 +3,8 @@
 //! Callers' items come from `core` and are always there; what hosting needs comes from `runtime` and is
 //! there with the feature `server`.
 
-pub use bytes::{self, Bytes};
+pub use bytes;
+pub use bytes::Bytes;
 pub use millet_client::codec;
 pub use millet_core as core;
 pub use millet_core::{

@@ -26,6 +26,8 @@ const CRATES: [(&str, &str); 6] = [
 const HIDDEN: &str = "millet::rt::runtime::commit::";
 /// Another crate that `millet` exports. Millet does not choose the methods of its types.
 const TOKIO: &str = "millet::rt::tokio";
+/// The standard library's types that tokio exports. The pages name them, but do not show their parts.
+const OF_STD: [&str; 4] = ["::io::Error::", "::io::ErrorKind::", "::io::SeekFrom::", "::time::Duration::"];
 /// How the anchors of an item's own parts begin.
 const PARTS: [&str; 7] = [
     "method.",
@@ -63,11 +65,15 @@ pub fn run(root: &Path, is_saving: bool) -> Result<bool> {
         save(root, derefs::SAVED, &derefs::with_new_types(&load(root, derefs::SAVED)?, &methods))?;
     }
     let saved = load(root, SAVED)?;
-    let lost =
-        saved.difference(&now).map(|path| format!("{path} is gone; bring it back, with #[deprecated]"));
+    let lost = saved.difference(&now).filter(|path| !is_of_std(path));
+    let lost = lost.map(|path| format!("{path} is gone; bring it back, with #[deprecated]"));
     let findings: Vec<_> = lost.chain(derefs::findings(&load(root, derefs::SAVED)?, &methods)).collect();
     findings.iter().for_each(|finding| eprintln!("{finding}"));
     Ok(findings.is_empty())
+}
+
+fn is_of_std(path: &str) -> bool {
+    path.strip_prefix(TOKIO).is_some_and(|rest| OF_STD.iter().any(|ty| rest.starts_with(ty)))
 }
 
 fn load(root: &Path, list: &str) -> Result<BTreeSet<String>> {

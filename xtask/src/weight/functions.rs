@@ -58,13 +58,23 @@ impl Functions {
     }
 }
 
-/// Drop code is the one function whose name has its argument. It is grouped by the outermost type.
+/// The name without its generic arguments. A `<` that follows no name begins a path, as in `<Vec as Drop>::drop`.
 fn group(name: &str) -> String {
-    const DROP: &str = "core::ptr::drop_in_place<";
-    match name.strip_prefix(DROP).and_then(|dropped| dropped.split_once('<')) {
-        Some((outermost, _)) if !outermost.is_empty() => format!("{DROP}{outermost}<_>>"),
-        Some(_) | None => name.to_owned(),
+    let (mut group, mut depth) = (String::new(), 0);
+    for c in name.replace("->", "").chars() {
+        match c {
+            '<' if depth > 0 || group.ends_with(|c: char| c.is_alphanumeric() || "_:".contains(c)) => {
+                depth += 1
+            }
+            '>' if depth > 0 => {
+                depth -= 1;
+                group.truncate(group.trim_suffix("::").len());
+            }
+            _ if depth == 0 => group.push(c),
+            _ => {}
+        }
     }
+    group
 }
 
 #[cfg(test)]
@@ -87,11 +97,11 @@ mod tests {
     }
 
     #[test]
-    fn declarations_are_not_counted_and_drop_code_is_grouped() {
+    fn declarations_are_not_counted_and_copies_are_grouped() {
         let ir = "; std::elsewhere\ndeclare void @a()\n\ndefine i32 @main() {\n}\n\n\
-                  ; core::ptr::drop_in_place<Vec<u8>>\n; Function Attrs: uwtable\ndefine internal void @b() {\n}\n\n\
-                  ; core::ptr::drop_in_place<Vec<u16>>\ndefine internal void @c() {\n}\n";
+                  ; <Vec<u8> as Extend<u8>>::extend::<fn() -> u8>::{closure#0}\n; Function Attrs: uwtable\ndefine internal void @b() {\n}\n\n\
+                  ; <Vec<Vec<u8>> as Extend<u8>>::extend::<()>::{closure#0}\ndefine internal void @c() {\n}\n";
         let lines = Functions::parse(ir).lines();
-        assert_eq!(lines, ["     2  core::ptr::drop_in_place<Vec<_>>", "     1  (no Rust name)"]);
+        assert_eq!(lines, ["     2  <Vec as Extend>::extend::{closure#0}", "     1  (no Rust name)"]);
     }
 }

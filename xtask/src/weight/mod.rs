@@ -5,7 +5,12 @@
 mod functions;
 mod probe;
 
-use std::{collections::BTreeMap, fs, path::Path, process::Stdio};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+    process::Stdio,
+};
 
 use anyhow::{Context, Result, bail};
 use millet_process::Process;
@@ -105,13 +110,22 @@ fn libraries(root: &Path, is_release: bool) -> Result<Vec<String>> {
     build.arg("--message-format=json-render-diagnostics").args(is_release.then_some("--release"));
     let built =
         Process::start(build.stdout(Stdio::piped()))?.finish().ok().context("millet does not build")?;
-    let deps = cargo::target(root).join(if is_release { "release/deps" } else { "debug/deps" });
-    let mut arguments = vec![format!("-Ldependency={}", deps.display())];
+    let mut arguments = Vec::from_iter(folders(&built).iter().map(|dir| format!("-Ldependency={dir}")));
     for name in Probe::CRATES {
         let file = library(&built, name).with_context(|| format!("cargo names no library {name}"))?;
         arguments.push(format!("--extern={name}={file}"));
     }
     Ok(arguments)
+}
+
+/// The folders of all that was built, from the JSON messages. Each build has its own.
+fn folders(messages: &str) -> BTreeSet<String> {
+    let mut folders = BTreeSet::new();
+    for message in messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
+        let files = list(&message["filenames"]).iter().filter_map(Value::as_str);
+        folders.extend(files.filter_map(|file| Some(Path::new(file).parent()?.display().to_string())));
+    }
+    folders
 }
 
 /// The file of a library, from the JSON messages of its build. In an optimized build, macros have an unoptimized copy.
