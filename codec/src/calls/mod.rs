@@ -118,19 +118,32 @@ pub fn encode_named_exactly<T: Serialize>(
     place: &str,
     decode: fn(Bytes) -> Result<T, ErrorKind>,
 ) -> Result<Bytes, ErrorKind> {
-    encode_checked(&value, place, &|bytes| match &decode(bytes) {
-        Ok(read) => Some(ambiguous::digest(&read)),
-        Err(_) => None,
-    })
+    encode_checked(&value, place, &decode)
 }
 
-/// The digest of the value that a receiver reads from these bytes. `None` if it cannot read them.
-type ReadBack<'a> = &'a dyn Fn(Bytes) -> Option<Result<u64, crate::json::Error>>;
+/// How a receiver reads a value. It is no closure, because a `dyn Fn` compiles two more functions for each type.
+trait ReadBack {
+    /// The digest of the value that is read from these bytes. `None` if they cannot be read.
+    fn digest(&self, bytes: Bytes) -> Option<Result<u64, crate::json::Error>>;
+}
 
-fn encode_checked(value: named::Value<'_>, place: &str, read_back: ReadBack<'_>) -> Result<Bytes, ErrorKind> {
+impl<T: Serialize> ReadBack for fn(Bytes) -> Result<T, ErrorKind> {
+    fn digest(&self, bytes: Bytes) -> Option<Result<u64, crate::json::Error>> {
+        match &self(bytes) {
+            Ok(read) => Some(ambiguous::digest(&read)),
+            Err(_) => None,
+        }
+    }
+}
+
+fn encode_checked(
+    value: named::Value<'_>,
+    place: &str,
+    read_back: &dyn ReadBack,
+) -> Result<Bytes, ErrorKind> {
     let (bytes, is_ambiguous) = within_limit(Writer::new().write(value), place)?;
     if is_ambiguous {
-        ambiguous::check(value, read_back(bytes.clone())).map_err(|why| unencodable(place, &why))?;
+        ambiguous::check(value, read_back.digest(bytes.clone())).map_err(|why| unencodable(place, &why))?;
     }
     Ok(bytes)
 }
@@ -155,16 +168,22 @@ fn unencodable(place: &str, why: &crate::json::Error) -> ErrorKind {
 /// A result, or a method's own error.
 #[inline]
 fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
-    encode_any_answer(&value, place, &|bytes| {
+    encode_any_answer(&value, place, &AsAnswer::<T>(PhantomData))
+}
+
+struct AsAnswer<T>(PhantomData<T>);
+
+impl<T: Wire> ReadBack for AsAnswer<T> {
+    fn digest(&self, bytes: Bytes) -> Option<Result<u64, crate::json::Error>> {
         let mut read = None::<T>;
         match (reading::answer(&bytes, &mut read), &read) {
             (Ok(()), Some(read)) => Some(ambiguous::digest(&read)),
             _ => None,
         }
-    })
+    }
 }
 
-fn encode_any_answer(value: named::Value<'_>, place: &str, read_back: ReadBack<'_>) -> Outcome {
+fn encode_any_answer(value: named::Value<'_>, place: &str, read_back: &dyn ReadBack) -> Outcome {
     encode_checked(value, place, read_back).map_err(unsent)
 }
 
