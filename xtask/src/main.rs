@@ -34,6 +34,10 @@ mod workspace;
 
 use std::{path::PathBuf, process::ExitCode};
 
+// It is there for its features. Without this line, cargo calls it unused.
+#[cfg(test)]
+use millet_features as _;
+
 const USAGE: [&str; 18] = [
     check::USAGE,
     bless::USAGE,

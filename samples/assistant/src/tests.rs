@@ -14,6 +14,8 @@ use millet::{
     tasks::*,
     testing::{watched::WatchedTask, *},
 };
+// It is there for its features. Without this line, cargo calls it unused.
+use millet_features as _;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpStream,
