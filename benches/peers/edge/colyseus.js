@@ -2,14 +2,14 @@
 // a field with so many entities that stand still.
 
 import { Protocol, Room, Server, matchMaker } from "@colyseus/core";
-import { Decoder, Encoder, StateView, schema } from "@colyseus/schema";
+import { Decoder, Encoder, StateView, schema, t } from "@colyseus/schema";
 import { WebSocketTransport } from "@colyseus/ws-transport";
 import { Field } from "./field.js";
 import { HOST, serve, server, work } from "./serve.js";
 
-const Entity = schema({ name: "string", x: "uint16", y: "uint16" });
-const Scene = schema({ entities: { map: Entity }, note: "string" });
-const Surroundings = schema({ entities: { map: Entity, view: true } });
+const Entity = schema({ name: t.string(), x: t.uint16(), y: t.uint16() });
+const Scene = schema({ entities: t.map(Entity), note: t.string() });
+const Surroundings = schema({ entities: t.map(Entity).view() });
 const isNear = work.startsWith("near:");
 const entities = Array.from({ length: 100 }, (_, n) => new Entity({ name: `Player-${n}`, x: 0, y: 0 }));
 
