@@ -89,7 +89,11 @@ const LINTS: &[Step] = &[
     step("features", "cargo xtask features"),
     CLIPPY,
     // Cargo names unused dependencies only without `--all-targets`. The benchmarks use their allocator only if optimized.
-    step("unused", "CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --exclude millet-benches"),
+    // With an example, the features are those of the tests, so nothing is checked again.
+    step(
+        "unused",
+        "CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --exclude millet-benches --lib --bins --example no-code",
+    ),
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
     step("lite", "CARGO_BUILD_WARNINGS=deny cargo clippy -p millet-lite -p millet-features"),
     // The features of `cargo demo`. Every other step has the realm with all of its own.
