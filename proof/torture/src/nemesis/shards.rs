@@ -3,10 +3,16 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
 use millet_client::Client;
 use millet_core::GrainType;
-use millet_proto::admin::{
-    ListShardsRequest, ReshardRequest, ShardInfo, placement_service_client::PlacementServiceClient,
+use millet_proto::{
+    admin::{ListShardsRequest, ReshardRequest, ShardInfo, placement_service_client::PlacementServiceClient},
+    wire::{
+        InspectActRequest,
+        inspect_act_request::{Act, Pause},
+        inspect_client::InspectClient,
+    },
 };
 use millet_raft_meta::client::SteerClient;
 use millet_testkit::SeededEntropy;
@@ -23,6 +29,9 @@ const COUNTS: [u32; 5] = [3, 4, 8, 21, 64];
 const WATCHED: u32 = 16;
 /// About as long as a change takes.
 const CHANGE: Duration = Duration::from_millis(500);
+/// The command's pause has this limit and so many rounds, because calls that were under way activate grains again.
+const PAUSE_MS: u64 = 2_500;
+const PAUSE_ROUNDS: usize = 3;
 /// A command that is repeated must succeed within this.
 const REPEATED: Duration = Duration::from_secs(90);
 
@@ -32,8 +41,8 @@ pub async fn reshard(stage: &Stage, entropy: &SeededEntropy) -> Result<Effect> {
     Ok(Effect::everywhere(true, format!("{first}; {second}")))
 }
 
-/// The owner keeps its callers. The command would wait for it, so this asks the leader, as if the cut had begun just
-/// after the command's pause.
+/// The owner keeps its callers. The command would wait for it, so this pauses the other workers and asks the leader
+/// itself, as if the cut had begun just after the command's pause.
 async fn while_cut_off(stage: &Stage, entropy: &SeededEntropy) -> Result<String> {
     let (ty, rows) = (TYPES[0], list(stage).await?);
     let generation = rows.iter().find(|row| row.r#type == ty).context("no accounts")?.generation;
@@ -42,6 +51,10 @@ async fn while_cut_off(stage: &Stage, entropy: &SeededEntropy) -> Result<String>
     let leader = SteerClient::new(&options.cluster, &options.members, options.dial);
     read_through(stage, worker).await?;
     let change = async {
+        for _ in 0..PAUSE_ROUNDS {
+            let others = WORKERS.filter(|other| *other != worker);
+            try_join_all(others.map(|other| pause(stage, other, ty, generation))).await?;
+        }
         leader.reshard(&GrainType::new(ty)?, generation, shards, false).await?;
         sleep(CHANGE).await;
         read_through(stage, worker).await
@@ -56,6 +69,20 @@ async fn while_cut_off(stage: &Stage, entropy: &SeededEntropy) -> Result<String>
         sleep(CHANGE).await;
     }
     Ok(format!("{shards} shards without {}", name(worker)))
+}
+
+/// Holds a worker's calls to the type back, and ends its activations. Otherwise an account's spawned payment to the owner
+/// that is cut off would keep its shard (W3), and the leader would give the change up.
+async fn pause(stage: &Stage, worker: usize, ty: &str, generation: u32) -> Result<()> {
+    let node = stage.cluster.node(worker);
+    let request = InspectActRequest {
+        cluster: stage.cluster.client_options().cluster,
+        session: node.heard().stats.session,
+        timeout_ms: PAUSE_MS,
+        act: Some(Act::Pause(Pause { r#type: ty.into(), generation, only_check: false })),
+    };
+    InspectClient::connect(format!("http://{}", node.peer())).await?.act(request).await?;
+    Ok(())
 }
 
 /// Reads accounts through another worker and then through this one, which must not answer under an older grant (I3).
