@@ -7,7 +7,10 @@ use millet::{
     world::Dial,
 };
 use millet_core::store::StateStore;
-use millet_oracle::history::{Phase, Workload};
+use millet_oracle::{
+    bank::SUSPECT_PAUSE_US,
+    history::{Phase, Workload},
+};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_raft_meta::client::{ClientOptions, StateClient};
 use millet_workload::{
@@ -21,6 +24,7 @@ use crate::{
     cluster::{Shared, Stage},
     params::{Params, Part},
     process::{AGAIN, Outcome},
+    suspects,
     world::Machine,
 };
 
@@ -138,6 +142,9 @@ async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
     shared.done.lock().stopped += 1;
     drop(shared.stage.subscribe().wait_for(|stage| *stage >= Stage::ReadBack).await);
     if shared.params.without != Some(Part::ReadBack) {
+        if suspects::has_any() {
+            tokio::time::sleep(Duration::from_micros(SUSPECT_PAUSE_US)).await;
+        }
         bank.read_back(&orders).await;
     }
 }

@@ -5,6 +5,7 @@
 //! - `cluster`: the machines; `process`, `callers` and `canary`: what runs on them.
 //! - `nemesis`: what goes wrong, and whether it hurt.
 //! - `run`: the loop over simulated time. - `trace`: whether two runs were the same.
+//! - `suspects`: the accounts whose messages may pause.
 
 mod aim;
 mod callers;
@@ -14,11 +15,13 @@ mod nemesis;
 mod params;
 mod process;
 mod run;
+mod suspects;
 mod trace;
 mod world;
 
 use anyhow::{Context, Result, anyhow, bail};
 use millet_oracle::Grade;
+use tracing_subscriber::{EnvFilter, prelude::*};
 
 /// Every host's tasks run on one stack, deep in tonic and h2.
 const STACK: usize = 16 << 20;
@@ -80,11 +83,10 @@ fn asked() -> Result<(run::Asked, Option<String>)> {
 
 fn main() -> Result<()> {
     let (asked, log) = asked()?;
-    if let Some(filter) = &log {
-        let filter = tracing_subscriber::EnvFilter::try_new(filter).context("--log")?;
-        let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-        lines.with_ansi(false).with_timer(SimTime).init();
-    }
+    let filter = EnvFilter::try_new(log.as_deref().unwrap_or("off")).context("--log")?;
+    let lines =
+        tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).with_timer(SimTime);
+    tracing_subscriber::registry().with(lines.with_filter(filter)).with(suspects::layer()).init();
     // For sled's files. Their paths are relative, and so the same in every run.
     let folder = tempfile::Builder::new().prefix(&format!("millet-sim-{}-", std::process::id())).tempdir()?;
     std::env::set_current_dir(&folder)?;

@@ -34,7 +34,11 @@ impl Counts {
             match record {
                 Record::Ordered(order) if order.legs[0].via == Via::Transaction => transactions.push(order),
                 Record::Ended(number, _, End::Answered(_)) => *answers.entry(*number).or_default() += 1,
-                Record::Ordered(_) | Record::Ended(..) | Record::Journal(_) | Record::Unread(..) => {}
+                Record::Ordered(_)
+                | Record::Ended(..)
+                | Record::Journal(_)
+                | Record::Unread(..)
+                | Record::Suspected(_) => {}
             }
         }
         transactions.retain(|order| answers.contains_key(&order.number));

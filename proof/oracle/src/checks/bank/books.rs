@@ -15,6 +15,8 @@ pub(super) struct Books<'a> {
     pub(super) journals: BTreeMap<u64, &'a Journal>,
     /// Every account of every order was read, and every posting is of an order's leg.
     pub(super) is_whole: bool,
+    /// The accounts that a node has suspected of ending its process, and when.
+    pub(super) suspects: Vec<(u64, Micros)>,
     /// Of each account, from the empty one on.
     versions: HashMap<u64, Vec<View>>,
 }
@@ -51,6 +53,7 @@ impl<'a> Books<'a> {
             }
             Record::Ended(number, began, end) => self.case(*number)?.calls.push((*began, at, end)),
             Record::Journal(journal) => self.add_journal(journal)?,
+            Record::Suspected(account) => self.suspects.push((*account, at)),
             Record::Unread(..) => {}
         }
         Ok(())

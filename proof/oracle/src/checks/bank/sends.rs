@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::{books::Books, calm::Calm};
 use crate::{
-    bank::{BankLimits, Journal, Posting, Via},
+    bank::{BankLimits, Journal, Posting, SUSPECT_PAUSE_US, Via},
     findings::Findings,
     history::Invariant::{SendsArrive, SendsInOrder, SendsInTime, SendsOnce},
     time::Micros,
@@ -23,6 +23,10 @@ pub(super) fn check(f: &mut Findings<'_>, books: &Books<'_>, calm: &Calm, limits
             }
             let ([sent], [arrived]) = (&sent[..], &arrived[..]) else { continue };
             let Some(deadline) = due(leg.via, sent, limits).map(|due| calm.deadline(due)) else { continue };
+            // Its sender's later messages wait for one that pauses.
+            let may_pause =
+                books.suspects.iter().any(|(account, at)| *account == leg.account && *at <= arrived.at);
+            let deadline = deadline + if may_pause { SUSPECT_PAUSE_US } else { 0 };
             f.checked(SendsInTime, 1);
             if arrived.at > deadline {
                 case.breaks(
