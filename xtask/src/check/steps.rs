@@ -229,13 +229,15 @@ const LONG: &[Step] = &[
         "many-contests",
         "MILLET_PROGRAMS=0..64 cargo test -p millet-programs contests -- --nocapture",
     ),
-    // Each names the rule that is off, and the check that must fail.
+    // Each names the rule that is off, and the check that must fail. Q6 needs a crash during a hand-over to another node.
+    // About one seed in 80 has that, and its range has two.
     long_of(
         PROGRAMS,
         "contest-controls",
-        r#"for control in Q1:Answer Q1Once:Answer Q1Plain:DirtyRead Q2:Answer Q6:Answer Q7:NeedlessEnd Q8:NeedlessEnd \
+        r#"for control in Q1:Answer Q1Once:Answer Q1Plain:DirtyRead Q2:Answer Q6:History Q7:NeedlessEnd Q8:NeedlessEnd \
             Q11:NeedlessEnd; do
-            MILLET_RULE_OFF=${control%:*} MILLET_SHRINK= MILLET_PROGRAMS=0..32 cargo test -p millet-programs contests 2>&1 |
+            case $control in Q6:*) seeds=96..128 ;; *) seeds=0..32 ;; esac
+            MILLET_RULE_OFF=${control%:*} MILLET_SHRINK= MILLET_PROGRAMS=$seeds cargo test -p millet-programs contests 2>&1 |
                 grep "VIOLATED:.* ${control#*:} " || { echo "MISSED $control"; exit 1; }
         done"#,
     ),
