@@ -139,6 +139,25 @@ async fn q2_a_grain_that_was_released_on_a_commit_in_doubt_ends_and_fences_it() 
     assert_matches!(trap.release().await[..], [Err(StoreError::Fenced { .. })]);
 }
 
+/// The message's commit is sent late, so the store may still take it after the transaction's deadline.
+///
+/// Shows G9.
+#[tokio::test(start_paused = true)]
+async fn t10_a_sent_transaction_runs_once_if_its_queued_commit_outlasts_its_deadline() {
+    for options in [|options| options, GrainOptions::hot] {
+        let stage = Stage::with(options).await;
+        let far = stage.far().await;
+        let _trap = stage
+            .cluster
+            .inject(Writes::sending_to(grain_id::<ScriptService>(99)), StoreFault::Delay(9 * SECOND));
+        stage.run(far, vec![PostAtomic(1, vec![Put(1), WaitMs(3000), Post(99, vec![Put(1)])])]).await;
+        drop(stage.atomic_after(1000, 1, vec![]).await);
+        pass(60 * SECOND).await;
+        assert_eq!([stage.log(1).await, stage.log(99).await], [[1]; 2]);
+        assert_eq!(stage.inbox(1).await.len(), 0);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn q3_a_failure_takes_along_what_stood_on_it_which_is_retried_and_nothing_else() {
     let stage = Stage::start().await;

@@ -76,7 +76,7 @@ impl Active {
             let (outcome, mut progress, _no_order) =
                 (outcome.await, active.commits.inbox.lock().await, no_order);
             let mut work = Work::begin(&active, active.node().clock.wall_ms());
-            // After an error the activation ends, and the next one reads the inbox.
+            // After an error the commit is stored, or the activation ends and the next one fences it.
             drop(active.end_transaction(&mut work, &next, outcome));
             progress.slow.remove(&next.entry.id);
             work.pass.look_again(0);

@@ -138,11 +138,13 @@ impl Coordinator {
         if !self.root.may_leave().await {
             return Handed::Declined.into();
         } else if queue == own {
-            let ended = timeout(
-                self.until.since(self.root.owner().now()),
-                self.root.enqueue_commit(attempt, &holds, commit),
-            );
-            return ended
+            let ended = self.root.enqueue_commit(attempt, &holds, commit);
+            // The released grain counts the message as removed, while the store still lists it. Its inbox would run it
+            // again, so it waits for the queue, whose writes have deadlines of their own (T10).
+            if self.taken.is_some() {
+                return ended.await;
+            }
+            return timeout(self.until.since(self.root.owner().now()), ended)
                 .await
                 .unwrap_or_else(|_| Handed::Unknown("no answer by the deadline".into()).into());
         }

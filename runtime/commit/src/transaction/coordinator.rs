@@ -40,7 +40,8 @@ pub(super) struct Coordinator {
     pub(super) call: Envelope,
     /// The caller's deadline.
     pub(super) until: BootTime,
-    taken: Option<MessageId>,
+    /// The message that has made the call.
+    pub(super) taken: Option<MessageId>,
     pub(super) attempt: Attempt,
 }
 
