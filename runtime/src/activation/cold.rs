@@ -95,6 +95,11 @@ impl System {
         )
     }
 
+    /// Whether it is a move that the grain has asked for.
+    pub(crate) fn is_own_move(&self) -> bool {
+        matches!(self, Self::Move(Destination { is_own: true, .. }))
+    }
+
     /// Whether shared turns that cost it no time may begin before it.
     pub(crate) fn lets_readers_pass(&self) -> bool {
         matches!(self, Self::Continue(..) | Self::Tick(_) | Self::Flush | Self::Collect(_) | Self::Look(_))
@@ -102,6 +107,11 @@ impl System {
 
     pub(crate) fn is_result(&self) -> bool {
         matches!(self, Self::Continue(..))
+    }
+
+    /// Whether it is the second turn of a later answer.
+    pub(crate) fn is_answer(&self) -> bool {
+        matches!(self, Self::Continue(_, Some(_)))
     }
 }
 
@@ -140,6 +150,8 @@ pub(crate) struct Spawned {
     pub(crate) abort: AbortHandle,
     /// When it began. `None` if no drain waits for it.
     pub(super) awaited_since: Option<BootTime>,
+    /// A caller waits for its result.
+    pub(super) is_wait: bool,
 }
 
 /// What a drain has asked of an activation.
@@ -245,6 +257,8 @@ pub(crate) struct Destination {
     pub(crate) is_optional: bool,
     /// A call waits for a version that `to` serves: the grain goes only to a host with the same versions.
     pub(crate) is_for_version: bool,
+    /// The grain has asked for the move: it gives its later answers first.
+    pub(crate) is_own: bool,
     /// Receives the result of the handover. Dropped if the activation ends for another reason.
     pub(crate) told: oneshot::Sender<HandedTo>,
 }

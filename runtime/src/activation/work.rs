@@ -4,6 +4,7 @@
 //! grain goes on serving. The end is queued again when the work is done, or at the deadline.
 
 use std::{
+    collections::VecDeque,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -60,6 +61,16 @@ impl Cold {
         self.work.values().any(|work| work.awaited_since >= Some(since))
     }
 
+    fn owes_an_answer(&self) -> bool {
+        self.work.values().any(|work| work.is_wait) || self.system.iter().any(System::is_answer)
+    }
+
+    /// An earlier deadline stays.
+    fn let_work_end_by(&mut self, until: BootTime) {
+        let draining = self.draining.get_or_insert_default();
+        draining.until = Some(draining.until.map_or(until, |earlier| earlier.min(until)));
+    }
+
     /// Results that wait for their turn count, too.
     fn is_full_of_work(&self) -> bool {
         self.work.len().max(self.system.len()) >= OFF_TURN
@@ -90,7 +101,7 @@ impl Activation {
         Some(rx)
     }
 
-    pub(crate) fn add_work(&self, abort: AbortHandle, is_awaited: bool) -> Option<u32> {
+    pub(crate) fn add_work(&self, abort: AbortHandle, is_awaited: bool, is_wait: bool) -> Option<u32> {
         let awaited_since = is_awaited.then(|| self.host.deps.clock.boottime());
         let mut inner = self.inner.lock();
         if matches!(inner.phase, Phase::Draining | Phase::Gone) || self.flags.has(Flag::Revoked) {
@@ -101,7 +112,7 @@ impl Activation {
             return None;
         }
         let id = cold.fresh_id();
-        cold.work.insert(id, Spawned { abort, awaited_since });
+        cold.work.insert(id, Spawned { abort, awaited_since, is_wait });
         Some(id)
     }
 
@@ -125,11 +136,21 @@ impl Activation {
             // An idle activation without work ends at once, and a drain of millions allocates nothing more.
             let has_nothing = inner.phase == Phase::Idle && inner.cold.is_none();
             if !has_nothing && !matches!(inner.phase, Phase::New | Phase::Gone) {
-                let draining = inner.cold().draining.get_or_insert_default();
-                draining.until = Some(draining.until.map_or(until, |earlier| earlier.min(until)));
+                inner.cold().let_work_end_by(until);
             }
         }
         self.push_system(end)
+    }
+
+    /// Makes a drain of the grain's own move, if a caller waits for a later answer. A method that moves its grain could
+    /// otherwise never give one. `taken` are the items that the run has taken from the system queue.
+    pub(crate) fn answer_before_move(&self, taken: &VecDeque<System>) {
+        let until = self.host.deps.clock.boottime().after(self.host.options.max_deadline);
+        let mut inner = self.inner.lock();
+        let cold = inner.cold();
+        if cold.owes_an_answer() || taken.iter().any(System::is_answer) {
+            cold.let_work_end_by(until);
+        }
     }
 
     /// Whether a drain's end is to wait for the results of spawned work.
@@ -150,6 +171,10 @@ impl Activation {
         let Some(until) = draining.until.filter(|until| now < *until) else { return Some(end) };
         if !has_work {
             cold.system.push_back(end);
+            return None;
+        }
+        // A grain may ask to move in every turn, and only its first wish counts.
+        if end.is_own_move() && draining.put_aside.iter().any(System::is_own_move) {
             return None;
         }
         draining.put_aside.push(end);

@@ -25,6 +25,9 @@ impl<G: Grain> Ctx<G> {
 
     /// Moves the grain after this turn, to another node that its placement chooses. False if there is none, if the grain
     /// has no lease of its own, or if it is ending.
+    ///
+    /// A grain that owes [later answers](Self::later) goes on serving until it has given them, or for its type's
+    /// [`max_deadline`](crate::GrainOptions::max_deadline).
     pub fn migrate(&self) -> bool {
         self.any.migrate()
     }
@@ -56,6 +59,7 @@ impl AnyCtx {
                     told,
                     is_optional: false,
                     is_for_version: false,
+                    is_own: true,
                 }))
             })
     }

@@ -180,12 +180,13 @@ impl AnyCtx {
         self.note_lasting("spawned work").ok()?;
         // Millet's own grains store what they must not lose, and much of their work is a pause.
         let is_awaited = kind != Kind::Unawaited && !self.act.host.is_system;
-        let id = self.act.add_work(handle, is_awaited);
+        let is_wait = kind == Kind::Wait;
+        let id = self.act.add_work(handle, is_awaited, is_wait);
         if id.is_none() {
             self.act.host.deps.counters.spawns_refused.add(1);
             tracing::warn!(grain = %self.act.id(), "spawned work refused: too much is under way, or the activation is ending");
         }
-        let counted = || is_awaited.then(|| Counted::new(&self.act.host.deps, kind == Kind::Wait));
+        let counted = || is_awaited.then(|| Counted::new(&self.act.host.deps, is_wait));
         id.map(|id| Ticket { act: Arc::downgrade(&self.act), id, counted: counted() })
     }
 

@@ -138,7 +138,8 @@ pub(super) fn hand_over(
         // The call that needs the move must still run in the other half.
         MoveFor::Version => now.after(limit / 2),
     };
-    let is_active = host.move_one(key, Destination { to, told, is_optional, is_for_version }, work_until);
+    let destination = Destination { to, told, is_optional, is_for_version, is_own: false };
+    let is_active = host.move_one(key, destination, work_until);
     async move {
         match tokio::time::timeout(limit, handed).await {
             _ if !is_active => Migrated::NotActive,

@@ -34,6 +34,9 @@ const AHEAD: usize = 16;
 pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
+        if item.is_own_move() {
+            act.answer_before_move(&items);
+        }
         if item.is_of_a_drain() && items.iter().any(System::is_result) && act.ends_after_work() {
             items.push_back(item);
             continue;

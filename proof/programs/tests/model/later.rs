@@ -32,20 +32,6 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// A migration ends the activation, and so its waits (W2).
-    pub(super) fn moves_a_grain_that_waits(&self) -> bool {
-        let history = self.history;
-        let grains = |is_such: fn(&Step) -> bool| {
-            history
-                .grain_acts()
-                .filter(move |(.., act)| is_such(&act.step))
-                .map(|(_, turn, _)| history.grain(turn))
-        };
-        grains(|step| *step == Step::Migrate).any(|moved| {
-            grains(|step| matches!(step, Step::Invoke(Via::LaterMs(_), _))).any(|it| it == moved)
-        })
-    }
-
     /// The call that a turn answers. That of a second turn is its first turn's.
     pub(super) fn call_answered_by(&self, turn: TurnId) -> ActId {
         let turn = &self.history.turns[turn];

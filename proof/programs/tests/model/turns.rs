@@ -150,7 +150,6 @@ impl Model<'_> {
         self.case.spares(self.program)
             && self.history.turns.iter().all(|turn| turn.end != End::Panic)
             && !self.breaks_rules()
-            && !self.moves_a_grain_that_waits()
     }
 
     pub(super) fn is_spared_and_never_panics(&self, grain: usize) -> bool {

@@ -75,6 +75,42 @@ async fn w3_a_leaving_node_answers_its_waits_and_serves_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn w3_a_grain_that_asks_to_move_answers_its_waits_first() {
+    let cluster = start(2, GrainOptions::default()).await;
+    let agent = within(&cluster.get::<Agent>(1), 60);
+    for (moves, seconds) in [(1, 0), (2, 30)] {
+        let (answer, longest) =
+            tokio::join!(agent.move_and_ask(seconds), read_for(40, [agent.clone()].into_iter()));
+        assert_eq!((answer, count("deactivated")), (Ok(seconds), moves));
+        assert!(longest < 2 * SECOND, "a read has waited for the move: {longest:?}");
+    }
+    let (answer, (moves, _)) = tokio::join!(agent.ask(30), soon(agent.move_away()));
+    pass(SECOND).await;
+    assert_eq!((answer, moves, count("deactivated")), (Ok(30), Ok(true), 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_neither_spawned_work_nor_endless_waits_keep_a_grain_that_asks_to_move() {
+    let cluster = start(2, GrainOptions::default()).await;
+    let agent = within(&cluster.get::<Agent>(1), 60);
+    agent.spawn(30).await.expect("answered");
+    assert_eq!(agent.move_away().await, Ok(true));
+    pass(SECOND).await;
+    assert_eq!(count("deactivated"), 1);
+
+    let waits = (0..5).map(async |number| {
+        pass(number * 20 * SECOND).await;
+        agent.ask(30).await
+    });
+    let moves = async {
+        soon(agent.move_away()).await.0.expect("answered");
+        pass(61 * SECOND).await;
+        count("deactivated")
+    };
+    assert_eq!(tokio::join!(join_all(waits), moves).1, 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn w3_the_last_node_waits_for_work_too() {
     for options in both() {
         let mut cluster = start(1, options).await;

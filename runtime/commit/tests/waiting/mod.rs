@@ -161,6 +161,16 @@ impl Agent {
         })
     }
 
+    /// Asks to move, and then waits for so long.
+    async fn move_and_ask(&mut self, ctx: &Ctx<Self>, seconds: u32) -> Later<u32> {
+        assert!(ctx.migrate(), "there is another node");
+        ctx.later(model(seconds), |_, _, answer| answer)
+    }
+
+    async fn move_away(&mut self, ctx: &Ctx<Self>) -> bool {
+        ctx.migrate()
+    }
+
     #[client(any)]
     async fn cancel(&mut self) -> bool {
         self.stop.take().is_some_and(|stop| stop.send(()).is_ok())
