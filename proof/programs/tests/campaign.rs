@@ -86,7 +86,12 @@ impl<'a> Campaign<'a> {
     fn check(&mut self, case: &Case) -> Vec<usize> {
         let outcome = run(case, self.postgres);
         self.counts.merge(&outcome.counts);
+        // One unfinished program fails the run, and keeps the stored histories of the others from being read.
+        let is_cut_short = case.has_history && outcome.histories.iter().any(|it| it.unfinished.is_some());
         for (number, (program, history)) in case.programs.iter().zip(outcome.histories).enumerate() {
+            if is_cut_short && history.unfinished.is_none() {
+                continue;
+            }
             self.counts.add_history(program, &history);
             let Err(violation) = model::check(case, program, &history, &mut self.counts) else { continue };
             println!("seed {}, program {number}: {:?}: {}", case.seed, violation.rule, violation.text);
