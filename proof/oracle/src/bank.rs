@@ -9,8 +9,6 @@ use crate::time::Micros;
 
 /// What the store of a rush says of a commit that it leaves in doubt.
 pub const LOST_COMMIT: &str = "the rush has cut the way to the store";
-/// The longest pause of a message that was under way in repeated deaths of nodes (T17).
-pub const SUSPECT_PAUSE_US: Micros = 25_000_000;
 
 /// One line of the bank. Their order is that of real time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -24,8 +22,8 @@ pub enum Record {
     Journal(Journal),
     /// This account did not answer at the end, for this reason.
     Unread(u64, String),
-    /// A node has said that messages to this account were under way in repeated deaths of nodes.
-    Suspected(u64),
+    /// A node has said that a message to this account pauses for so long, after repeated deaths of nodes (T17).
+    Paused(u64, Micros),
 }
 
 /// What a caller asks for. The amounts of its legs add up to zero.

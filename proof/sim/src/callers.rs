@@ -7,10 +7,7 @@ use millet::{
     world::Dial,
 };
 use millet_core::store::StateStore;
-use millet_oracle::{
-    bank::SUSPECT_PAUSE_US,
-    history::{Phase, Workload},
-};
+use millet_oracle::history::{Phase, Workload};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_raft_meta::client::{ClientOptions, StateClient};
 use millet_workload::{
@@ -23,8 +20,8 @@ use crate::{
     canary,
     cluster::{Shared, Stage},
     params::{Params, Part},
+    pauses,
     process::{AGAIN, Outcome},
-    suspects,
     world::Machine,
 };
 
@@ -142,8 +139,8 @@ async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
     shared.done.lock().stopped += 1;
     drop(shared.stage.subscribe().wait_for(|stage| *stage >= Stage::ReadBack).await);
     if shared.params.without != Some(Part::ReadBack) {
-        if suspects::has_any() {
-            tokio::time::sleep(Duration::from_micros(SUSPECT_PAUSE_US)).await;
+        if let Some(pause) = pauses::longest() {
+            tokio::time::sleep(pause + shared.params.bound()).await;
         }
         bank.read_back(&orders).await;
     }

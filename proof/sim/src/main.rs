@@ -5,7 +5,7 @@
 //! - `cluster`: the machines; `process`, `callers` and `canary`: what runs on them.
 //! - `nemesis`: what goes wrong, and whether it hurt.
 //! - `run`: the loop over simulated time. - `trace`: whether two runs were the same.
-//! - `suspects`: the accounts whose messages may pause.
+//! - `pauses`: the messages that pause after repeated deaths.
 
 mod aim;
 mod callers;
@@ -13,9 +13,9 @@ mod canary;
 mod cluster;
 mod nemesis;
 mod params;
+mod pauses;
 mod process;
 mod run;
-mod suspects;
 mod trace;
 mod world;
 
@@ -86,7 +86,7 @@ fn main() -> Result<()> {
     let filter = EnvFilter::try_new(log.as_deref().unwrap_or("off")).context("--log")?;
     let lines =
         tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).with_timer(SimTime);
-    tracing_subscriber::registry().with(lines.with_filter(filter)).with(suspects::layer()).init();
+    tracing_subscriber::registry().with(lines.with_filter(filter)).with(pauses::layer()).init();
     // For sled's files. Their paths are relative, and so the same in every run.
     let folder = tempfile::Builder::new().prefix(&format!("millet-sim-{}-", std::process::id())).tempdir()?;
     std::env::set_current_dir(&folder)?;

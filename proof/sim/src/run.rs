@@ -16,7 +16,7 @@ use crate::{
     cluster::{Cluster, Done, Stage},
     nemesis::{Kind, Nemesis},
     params::{Params, Part},
-    suspects, trace,
+    pauses, trace,
     world::{self, SimClock},
 };
 
@@ -88,7 +88,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
         .build();
     let mut cluster = Cluster::start(&params, &recorder, &mut sim);
     record_writes(recorder.clone(), cluster.shared.leases.clone());
-    suspects::record_in(recorder.clone());
+    pauses::record_in(recorder.clone());
     let mut nemesis = Nemesis::new(params.clone(), recorder.clone());
     let mut broken = Vec::new();
     let gone = drive(&params, &mut sim, &mut cluster, &mut nemesis, &mut broken);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millet_oracle::{
     Invariant::{self, *},
-    bank::{BankLimits, End, Journal, LOST_COMMIT, Leg, Order, Posting, Record, SUSPECT_PAUSE_US, Via, View},
+    bank::{BankLimits, End, Journal, LOST_COMMIT, Leg, Order, Posting, Record, Via, View},
     history::Observed,
 };
 
@@ -152,18 +152,19 @@ fn b4_a_message_is_neither_early_nor_later_than_faults_explain() {
 }
 
 #[test]
-fn b4_only_a_suspected_account_may_pause_and_only_for_so_long() {
-    let arrival = |suspect, at_ms| {
+fn b4_a_pause_excuses_only_its_own_time_at_its_own_account() {
+    let arrival = |account, paused_at_ms, at_ms| {
         let mut bank = payments(Via::Send, &[(1, 0)]);
-        bank.record(Record::Suspected(suspect));
+        bank.now_ms = paused_at_ms;
+        bank.record(Record::Paused(account, 5_000_000));
         bank.now_ms = at_ms;
         bank.run(&[(1, 1)]);
         bank.broken()
     };
-    let last_ms = 100 + SUSPECT_PAUSE_US / 1000;
-    assert_eq!(arrival(2, last_ms), []);
-    assert_eq!(arrival(2, last_ms + 1), [SendsInTime]);
-    assert_eq!(arrival(1, 101), [SendsInTime], "the sender is not the receiver");
+    assert_eq!(arrival(2, 100, 5200), []);
+    assert_eq!(arrival(2, 100, 5201), [SendsInTime]);
+    assert_eq!(arrival(2, 101, 102), [SendsInTime], "it was late before the pause");
+    assert_eq!(arrival(1, 100, 101), [SendsInTime], "the sender is not the receiver");
 }
 
 #[test]

@@ -38,7 +38,7 @@ impl Counts {
                 | Record::Ended(..)
                 | Record::Journal(_)
                 | Record::Unread(..)
-                | Record::Suspected(_) => {}
+                | Record::Paused(..) => {}
             }
         }
         transactions.retain(|order| answers.contains_key(&order.number));

@@ -19,7 +19,7 @@ use crate::{
     rules::{
         deaths::{ACTIVATION, PARKED_AT},
         fault::Fault,
-        plan::{Failed, Pass, Step},
+        plan::{Failed, Pass, Setback, Step},
     },
 };
 
@@ -95,12 +95,8 @@ impl Work {
             active.node().failures.lock().get(&active.owner().grain()).cloned().unwrap_or_default();
         let state = active.state();
         for (id, deaths) in state.deaths.deaths().filter(|(id, _)| *id != ACTIVATION) {
-            failures.note_deaths(
-                id,
-                deaths,
-                now_ms,
-                jitter(grain_hash(&active.owner().grain()).into(), deaths.into()),
-            );
+            let jitter = jitter(grain_hash(&active.owner().grain()).into(), deaths.into());
+            report_pause(active, failures.note_deaths(id, deaths, now_ms, jitter));
         }
         let barred = (state.dormant.is_some() && state.deaths.of_activation() >= PARKED_AT).then(|| {
             format!("its receiver's activation was under way in {PARKED_AT} deaths of nodes, and may end the process")
@@ -201,7 +197,8 @@ impl Work {
         let jitter = jitter(*request, now.1);
         let (times_ms, deaths) = ((began.0, now.0), (began.1, now.1));
         let failed = Failed { fault, why, ready_ms: entry.ready_ms(), times_ms, deaths, jitter };
-        let delays = self.pass.failed(entry.id, from, &failed);
+        let Setback { delays, spread_ms } = self.pass.failed(entry.id, from, &failed);
+        report_pause(active, spread_ms);
         if fault != Fault::Own && delays >= QUIET_DELAYS && delays.is_power_of_two() {
             tracing::warn!(%grain, %from, method, why = failed.why, delays, "a message is delayed");
         }
@@ -235,6 +232,14 @@ fn is_for_other_build(active: &Active, Message { from, method, args, .. }: &Mess
             active.resident.check_arguments(MethodId::of(method), args.clone()),
             Err(ErrorKind::BadArgument { .. })
         )
+}
+
+/// The simulator reads `pause_ms`, and allows the grain's messages just that much more time (T17).
+fn report_pause(active: &Active, pause_ms: Option<u64>) {
+    if let Some(pause_ms) = pause_ms {
+        let grain = active.owner().grain();
+        tracing::warn!(%grain, pause_ms, "a message pauses, because it was under way in repeated deaths of nodes");
+    }
 }
 
 fn jitter(of: u128, round: u64) -> u64 {

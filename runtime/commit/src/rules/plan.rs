@@ -85,6 +85,15 @@ pub struct Failed {
     pub jitter: u64,
 }
 
+/// What a failed try means for its message.
+#[derive(Clone, Copy, Debug)]
+pub struct Setback {
+    /// How many of its tries were delayed so far.
+    pub delays: u32,
+    /// The pause that repeated deaths of nodes add (T17).
+    pub spread_ms: Option<u64>,
+}
+
 /// One walk through messages, in their order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Pass {
@@ -120,13 +129,16 @@ impl Failures {
         });
     }
 
-    /// Takes over a stored count (T17).
-    pub fn note_deaths(&mut self, id: MessageId, deaths: u32, now_ms: u64, jitter: u64) {
+    /// Takes over a stored count (T17). Returns the pause that the message begins for it.
+    pub fn note_deaths(&mut self, id: MessageId, deaths: u32, now_ms: u64, jitter: u64) -> Option<u64> {
         let failure = self.messages.entry(id).or_default();
-        if deaths > failure.deaths.max(1) {
-            failure.next_ms = now_ms + spread_ms(jitter);
-        }
+        let pauses = deaths > failure.deaths.max(1);
         failure.deaths = failure.deaths.max(deaths);
+        if !pauses {
+            return None;
+        }
+        failure.next_ms = now_ms + spread_ms(jitter);
+        (!failure.is_poison()).then_some(failure.next_ms - now_ms)
     }
 
     /// Whether there are none.
@@ -205,8 +217,8 @@ impl Pass {
         Count { id, deaths, at_stake: is_lost.into() }
     }
 
-    /// The message's turn or its own commit has failed. Returns how many of its tries were delayed.
-    pub fn failed(&mut self, id: MessageId, from: &GrainId, failed: &Failed) -> u32 {
+    /// The message's turn or its own commit has failed.
+    pub fn failed(&mut self, id: MessageId, from: &GrainId, failed: &Failed) -> Setback {
         let (tries, fault, (began_ms, now_ms)) = (self.tries, failed.fault, failed.times_ms);
         sabotage!(T12Park, let tries = u32::MAX);
         sabotage!(T16, let fault = Fault::Own);
@@ -222,10 +234,10 @@ impl Pass {
             true => failure.use_try(tries, has_waited, &failed.why),
             false => failure.delay(now_ms.saturating_sub(began_ms), busy_ms),
         };
-        failure.next_ms = now_ms + pause_ms + spread_ms;
+        failure.next_ms = now_ms + pause_ms + spread_ms.unwrap_or(0);
         let Failure { next_ms, delay_count, .. } = *failure;
         self.wait(id, from, next_ms);
-        delay_count
+        Setback { delays: delay_count, spread_ms }
     }
 
     /// A commit that the message shared with others was refused.
@@ -284,15 +296,19 @@ impl Failure {
 
     /// A call that ends its callee's process fails unclearly. The death is often known only during the next try, so it is
     /// counted when that fails alike. Returns a further pause.
-    fn count_deaths(&mut self, fault: Fault, Failed { deaths: (before, after), jitter, .. }: &Failed) -> u64 {
+    fn count_deaths(
+        &mut self,
+        fault: Fault,
+        Failed { deaths: (before, after), jitter, .. }: &Failed,
+    ) -> Option<u64> {
         debug_assert!(before <= after, "a node's count of deaths only rises");
         if fault != Fault::Unclear {
-            return 0;
+            return None;
         }
         self.unclear_count = self.unclear_count.saturating_add(1);
-        let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
+        let earlier = self.lost_at.replace(*before)?;
         self.deaths += u32::from(earlier < *after);
-        if earlier < *after && !self.is_poison() { spread_ms(*jitter) } else { 0 }
+        (earlier < *after && !self.is_poison()).then(|| spread_ms(*jitter))
     }
 
     fn call_time(&self) -> Duration {

@@ -1,6 +1,9 @@
 //! The bank's records by order and by account.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+};
 
 use crate::{
     bank::{End, Journal, Leg, Order, Posting, Record, View},
@@ -15,8 +18,8 @@ pub(super) struct Books<'a> {
     pub(super) journals: BTreeMap<u64, &'a Journal>,
     /// Every account of every order was read, and every posting is of an order's leg.
     pub(super) is_whole: bool,
-    /// The accounts that a node has suspected of ending its process, and when.
-    pub(super) suspects: Vec<(u64, Micros)>,
+    /// The accounts at which a message has paused, and when.
+    pub(super) pauses: Vec<(u64, Range<Micros>)>,
     /// Of each account, from the empty one on.
     versions: HashMap<u64, Vec<View>>,
 }
@@ -53,7 +56,7 @@ impl<'a> Books<'a> {
             }
             Record::Ended(number, began, end) => self.case(*number)?.calls.push((*began, at, end)),
             Record::Journal(journal) => self.add_journal(journal)?,
-            Record::Suspected(account) => self.suspects.push((*account, at)),
+            Record::Paused(account, pause) => self.pauses.push((*account, at..at + pause)),
             Record::Unread(..) => {}
         }
         Ok(())

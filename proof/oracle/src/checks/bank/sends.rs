@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::{books::Books, calm::Calm};
 use crate::{
-    bank::{BankLimits, Journal, Posting, SUSPECT_PAUSE_US, Via},
+    bank::{BankLimits, Journal, Posting, Via},
     findings::Findings,
     history::Invariant::{SendsArrive, SendsInOrder, SendsInTime, SendsOnce},
     time::Micros,
@@ -22,11 +22,12 @@ pub(super) fn check(f: &mut Findings<'_>, books: &Books<'_>, calm: &Calm, limits
                 case.breaks(f, if arrived.len() < sent.len() { SendsArrive } else { SendsOnce }, counts());
             }
             let ([sent], [arrived]) = (&sent[..], &arrived[..]) else { continue };
-            let Some(deadline) = due(leg.via, sent, limits).map(|due| calm.deadline(due)) else { continue };
-            // Its sender's later messages wait for one that pauses.
-            let may_pause =
-                books.suspects.iter().any(|(account, at)| *account == leg.account && *at <= arrived.at);
-            let deadline = deadline + if may_pause { SUSPECT_PAUSE_US } else { 0 };
+            let Some(due) = due(leg.via, sent, limits) else { continue };
+            // A pause that has begun in time puts the message off. It may be an earlier one's, from the same sender.
+            let pauses = books.pauses.iter().filter(|(account, _)| *account == leg.account);
+            let deadline = pauses.fold(calm.deadline(due), |deadline, (_, pause)| {
+                if pause.start <= deadline { deadline.max(calm.deadline(pause.end)) } else { deadline }
+            });
             f.checked(SendsInTime, 1);
             if arrived.at > deadline {
                 case.breaks(

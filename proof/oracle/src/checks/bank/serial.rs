@@ -42,7 +42,7 @@ pub(super) fn check(f: &mut Findings<'_>, books: &Books<'_>) {
                 graph.add(Node::Instant(answers - 1), Node::Instant(answers));
                 graph.add(Node::Commit(*number, 0), Node::Instant(answers));
             }
-            Record::Ended(..) | Record::Journal(_) | Record::Unread(..) | Record::Suspected(_) => {}
+            Record::Ended(..) | Record::Journal(_) | Record::Unread(..) | Record::Paused(..) => {}
         }
     }
     let order = |node| if let Node::Commit(order, _) = node { Some(order) } else { None };

@@ -64,7 +64,10 @@ fn t16_only_own_failures_use_tries_and_unclear_ones_in_the_end() {
     assert!(
         (0..100).all(|_| [Unclear, Blocked].iter().all(|fault| inbox.fail(1, *fault, 0, (0, 0)) <= 10_000))
     );
-    assert_eq!(inbox.pass().failed(id(1), &grain(1), &Failed { fault: Blocked, ..Failed::default() }), 203);
+    assert_eq!(
+        inbox.pass().failed(id(1), &grain(1), &Failed { fault: Blocked, ..Failed::default() }).delays,
+        203
+    );
     assert_eq!(inbox.fail(1, Unclear, 0, (0, 0)), 0);
     assert_eq!(inbox.pass().step(id(1), &grain(1)), Step::Park("no".into()));
 }
