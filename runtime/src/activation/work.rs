@@ -1,7 +1,8 @@
 //! Spawned work, as its activation keeps it, and how a drain waits for it (W3).
 //!
 //! A drain sets a deadline, and queues its end as usual. While work or its result is left, that end is put aside, and the
-//! grain goes on serving. The end is queued again when the work is done, or at the deadline.
+//! grain goes on serving. The end is queued again when the work is done, or at the deadline. Later answers that
+//! are still owed then get a last moment, in which no call begins (`turns/system_queue.rs`).
 
 use std::{
     collections::VecDeque,
@@ -151,6 +152,16 @@ impl Activation {
         if cold.owes_an_answer() || taken.iter().any(System::is_answer) {
             cold.let_work_end_by(until);
         }
+    }
+
+    /// Whether a caller still waits for a later answer. Second turns that are due move to `taken`.
+    pub(crate) fn take_answers(&self, taken: &mut VecDeque<System>) -> bool {
+        let mut inner = self.inner.lock();
+        let cold = inner.cold();
+        while let Some(at) = cold.system.iter().position(System::is_answer) {
+            taken.extend(cold.system.remove(at));
+        }
+        cold.owes_an_answer() || taken.iter().any(System::is_answer)
     }
 
     /// Whether a drain's end is to wait for the results of spawned work.

@@ -1,6 +1,6 @@
 //! Runs the system queue, which goes ahead of calls: timers, results of spawned work, flushes and ends.
 
-use std::{pin::pin, sync::Arc};
+use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
 use millet_core::{BootTime, BoxFuture};
 
@@ -28,11 +28,15 @@ use crate::{
 
 /// How many system items may go ahead of a waiting call.
 const AHEAD: usize = 16;
+/// How long calls are held back at the end of a drain, for the later answers that are still owed.
+const LAST_ANSWERS: Duration = Duration::from_millis(900);
+/// Between two looks at these answers.
+const POLL: Duration = Duration::from_millis(5);
 
 /// Runs up to [`AHEAD`] system queue items. The run must have returned its batch to the mailbox. An error ends the
 /// activation.
 pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) -> Result<(), EndReason> {
-    let mut items = act.take_system(AHEAD);
+    let (mut items, mut answers_until) = (act.take_system(AHEAD), None);
     while let Some(item) = items.pop_front() {
         if item.is_own_move() {
             act.answer_before_move(&items);
@@ -44,6 +48,13 @@ pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) ->
         let Some(item) = (if item.is_of_a_drain() { act.put_aside(item) } else { Some(item) }) else {
             continue;
         };
+        if item.is_of_a_drain() && awaits_answers(act, &item, &mut items, &mut answers_until) {
+            if !items.iter().any(System::is_answer) {
+                tokio::time::sleep(POLL).await;
+            }
+            items.push_back(item);
+            continue;
+        }
         if item.is_optional_end() && items.iter().any(|other| !other.is_optional_end()) {
             // It goes last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
@@ -60,6 +71,25 @@ pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) ->
         }
     }
     Ok(())
+}
+
+/// Whether an end whose time for work is over waits a moment longer, for later answers. While calls overlap, a grain that
+/// goes on serving always owes one, however short its waits are. So it begins no call meanwhile (G3c).
+fn awaits_answers(
+    act: &Activation,
+    end: &System,
+    items: &mut VecDeque<System>,
+    until: &mut Option<BootTime>,
+) -> bool {
+    let deps = &act.host.deps;
+    // The calls of a shard that moves from a staying node were held back during its time for work.
+    let had_its_moment =
+        matches!(end, System::End(EndReason::ShardMoved, _)) && deps.owners.work_deadline().is_none();
+    if had_its_moment || !act.take_answers(items) {
+        return false;
+    }
+    let now = deps.clock.boottime();
+    now < *until.get_or_insert(now.after(LAST_ANSWERS))
 }
 
 async fn system_item(

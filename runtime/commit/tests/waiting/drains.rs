@@ -104,10 +104,50 @@ async fn w3_neither_spawned_work_nor_endless_waits_keep_a_grain_that_asks_to_mov
     });
     let moves = async {
         soon(agent.move_away()).await.0.expect("answered");
-        pass(61 * SECOND).await;
+        pass(62 * SECOND).await;
         count("deactivated")
     };
     assert_eq!(tokio::join!(join_all(waits), moves).1, 2);
+}
+
+/// Makes ten calls a second that wait for 300 ms, so that the grain always owes an answer. Returns those that fail.
+async fn overlap_for(seconds: u32, agent: &AgentRef) -> Vec<CallError<std::convert::Infallible>> {
+    let calls = (0..10 * seconds).map(async |number| {
+        pass(SECOND / 10 * number).await;
+        agent.wait_ms(300).await.err()
+    });
+    join_all(calls).await.into_iter().flatten().collect()
+}
+
+/// Shows G3c.
+#[tokio::test(start_paused = true)]
+async fn w3_a_leave_fails_none_of_the_short_waits_that_overlap() {
+    for options in both() {
+        let mut cluster = start(1, options).await;
+        let caller = cluster.add_caller().await.unwrap();
+        let agent = cluster.node(caller).get::<Agent>(1);
+        let deploy = async {
+            cluster.add().await.unwrap();
+            cluster.leave(0).await.closed
+        };
+        let (failed, (is_closed, _)) = tokio::join!(overlap_for(30, &agent), soon(deploy));
+        assert_eq!((failed, is_closed, agent.counts().await), (vec![], true, Ok((300, 300))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn w3_a_move_fails_none_of_the_short_waits_that_overlap() {
+    let cluster = start(2, GrainOptions::default()).await;
+    let agent = cluster.get::<Agent>(1);
+    let (failed, (moves, _)) = tokio::join!(overlap_for(70, &agent), soon(agent.move_away()));
+    assert_eq!((failed, moves, count("deactivated")), (vec![], Ok(true), 1));
+
+    let holder = cluster.node_of::<Agent>(1).await.expect("there is one");
+    let other = cluster.node(1 - holder).directory().session().expect("it runs").id();
+    let id = millet::testing::grain_id::<Agent>(1);
+    let by_operator = cluster.node(holder).runtime().migrate(&id, other, 5 * SECOND);
+    let (failed, _) = tokio::join!(overlap_for(5, &agent), soon(by_operator));
+    assert_eq!((failed, count("deactivated"), agent.counts().await), (vec![], 2, Ok((750, 750))));
 }
 
 #[tokio::test(start_paused = true)]

@@ -167,6 +167,14 @@ impl Agent {
         ctx.later(model(seconds), |_, _, answer| answer)
     }
 
+    async fn wait_ms(&mut self, ctx: &Ctx<Self>, ms: u32) -> Later<u32> {
+        self.counts.0 += 1;
+        ctx.later(pass(SECOND / 1000 * ms), |agent, _, ()| {
+            agent.counts.1 += 1;
+            agent.counts.1
+        })
+    }
+
     async fn move_away(&mut self, ctx: &Ctx<Self>) -> bool {
         ctx.migrate()
     }
