@@ -4,7 +4,7 @@ use std::{io::ErrorKind, path::Path, time::Duration};
 
 use millet_proto::wire::{RaftMessage, Start, raft_client::RaftClient};
 use millet_raft_meta::client::{ClientOptions, MetaClient};
-use millet_testkit::{until_async, until_ok, until_some};
+use millet_testkit::{until_async, until_ok};
 
 use crate::cluster::rig::{Cluster, LIMIT, Node, Settings, dial, open};
 
@@ -79,10 +79,10 @@ async fn two_of_three_members_that_return_elsewhere_are_found_again() {
 async fn a_member_that_the_leader_does_not_reach_is_not_ready() {
     let mut cluster = Cluster::of(3, Settings::default()).await;
     let follower = (cluster.leader().await + 1) % 3;
-    cluster.settles(follower).await;
     cluster.nodes[follower].as_mut().unwrap().close_port();
-    let why = until_some("it is not ready", async || cluster.member(follower).waits_for(), LIMIT).await;
-    assert!(why.contains("lead"), "{why}");
+    // It may first say that it catches up, if it has just heard of an entry.
+    let misses_leader = async || cluster.member(follower).waits_for().is_some_and(|why| why.contains("lead"));
+    until_async("it is not ready for want of a leader", misses_leader, LIMIT).await;
     cluster.end().await;
 }
 
