@@ -202,7 +202,9 @@ create or replace procedure @.update_index(
     _notes bytea, _most bigint, _keys bytea[], _hashes bigint[], _rows bytea[], _values bytea[], _listings bytea[],
     inout marked bigint default null, inout outcome int default 0
 ) language plpgsql as $$
-declare stored @.indexes; _hash bigint; _key bytea; _row bytea; _value bytea; head record; unused text;
+declare
+    stored @.indexes; _hash bigint; _key bytea; _row bytea; _value bytea; head record; unused text;
+    owners bytea[] := '{}'; at_once boolean;
 begin
     call @.begin_write();
     -- Running commits must end before an index begins or is dropped.
@@ -236,9 +238,14 @@ begin
             select value into _value from @.entries
                 where hash = _hash and type = _type and slot = _slot and key = _key and row_key = _row;
         end if;
-        unused := @.put_listings(array[_hash], array[_id], array[_key || _row], array[case
-            when _value is not distinct from _values[n] then _listings[n] when _value is null then '' else '\x0001010000' end], false);
+        owners[n] := _key || _row;
+        if _value is distinct from _values[n] then
+            _listings[n] := case when _value is null then '' else '\x0001010000' end;
+        end if;
     end loop;
+    at_once := not (select is_spread from @.owner where is_only)
+        and cardinality(owners) = (select count(distinct o) from unnest(owners) o);
+    unused := @.put_listings(_hashes, array_fill(_id, array[cardinality(owners)]), owners, _listings, at_once);
     outcome := 1;
     marked := @.mark(_mark);
     commit;

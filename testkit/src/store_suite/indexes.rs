@@ -180,6 +180,9 @@ async fn k3_a_fill_counts_only_for_the_value_that_it_has_read(s: &impl StateStor
     assert_eq!(shown(s, all()).await, "k:1 ?2");
     assert!(update(s, None, vec![read(2, "new")]).await);
     assert_eq!(shown(s, all()).await, "k:1 k:2");
+    // A store may refuse a source that comes twice, but must not fail.
+    update(s, None, vec![read(2, "new"), read(2, "new")]).await;
+    assert_eq!(shown(s, all()).await, "k:1 k:2");
     let stored = Registration {
         id: ID,
         slot: "profile".into(),
