@@ -11,7 +11,10 @@ use millet::{
 use millet_commit::inbox::Verb;
 use millet_testkit::{free_addresses, process::Process, test_command, test_name, until, until_async};
 
-use crate::stage::{SECOND, Script, ScriptService, Stage, Step::*, leased, outside};
+use crate::{
+    lines::Lines,
+    stage::{SECOND, Script, ScriptService, Stage, Step::*, leased, outside},
+};
 
 /// Crashes and replaces each node that a grain asks for. Returns their number.
 async fn supervise(stage: &mut Stage, seconds: u32) -> usize {
@@ -56,6 +59,22 @@ async fn t17_a_message_that_ends_its_process_is_parked_and_no_sound_one_is() {
         }
         assert!(stage.stored::<serde_json::Value>(2, INBOX_SLOT).await.is_null());
     }
+}
+
+/// The simulator reads the grain and the length from this warning.
+#[tokio::test(start_paused = true)]
+async fn t17_a_pause_after_repeated_deaths_is_logged_with_its_grain_and_length() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
+    let logged = Lines::of_log("millet_commit=warn");
+    let mut stage = Stage::with(leased).await;
+    stage.run(1, vec![Post(2, vec![Die])]).await;
+    supervise(&mut stage, 150).await;
+    let lines = logged.take().await;
+    let pauses: Vec<u64> =
+        lines.iter().filter_map(|line| line.split_once("/2 pause_ms=")?.1.trim().parse().ok()).collect();
+    assert!(!pauses.is_empty() && pauses.iter().all(|ms| (5_000..25_000).contains(ms)), "{lines:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,13 +1,14 @@
 //! Every kind of turn, seen and refused.
 
-use std::{assert_matches, io, sync::Arc, time::Duration};
+use std::{assert_matches, time::Duration};
 
 use millet::{
     hooks::{Denial, End, Turn, TurnHook},
     prelude::*,
     testing::*,
 };
-use parking_lot::Mutex;
+
+use crate::lines::Lines;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -39,35 +40,10 @@ impl TurnHook for Faulty {
     }
 }
 
-/// What a hook has heard, or what was logged.
-#[derive(Clone, Default)]
-struct Lines(Arc<Mutex<Vec<String>>>);
-
 impl TurnHook for Lines {
     fn after(&self, Turn { grain, method, cause, .. }: &Turn, end: &End, took: Duration) {
         let end = if let End::Failed(kind) = end { kind.name().to_owned() } else { format!("{end:?}") };
-        self.0.lock().push(format!("{}.{method} {cause:?} {end} {}", grain.key, took.as_secs()));
-    }
-}
-
-impl io::Write for Lines {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.lock().push(String::from_utf8_lossy(line).into());
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Lines {
-    /// Once the cluster is idle, sorted.
-    async fn take(&self) -> Vec<String> {
-        pass(Duration::from_millis(10)).await;
-        let mut lines = std::mem::take(&mut *self.0.lock());
-        lines.sort();
-        lines
+        self.push(format!("{}.{method} {cause:?} {end} {}", grain.key, took.as_secs()));
     }
 }
 
@@ -203,13 +179,7 @@ async fn slow_turns_are_logged_once_in_ten_seconds() {
     if millet_testkit::ran_in_own_process() {
         return;
     }
-    let logged = Lines::default();
-    let to = logged.clone();
-    tracing_subscriber::fmt()
-        .with_ansi(false)
-        .with_env_filter("millet_runtime=warn")
-        .with_writer(move || to.clone())
-        .init();
+    let logged = Lines::of_log("millet_runtime=warn");
     let mut config = millet::config::Config::default();
     config.node.slow_turn_ms = 2000;
     let cluster = Cluster::start(1, move |node| node.config(config.clone()).grain::<Purse>()).await.unwrap();

@@ -14,6 +14,7 @@ mod hot;
 mod kept;
 mod kinds;
 mod last_turns;
+mod lines;
 mod lost_holds;
 mod market;
 mod paged;
