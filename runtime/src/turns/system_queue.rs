@@ -48,7 +48,7 @@ pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) ->
         let Some(item) = (if item.is_of_a_drain() { act.put_aside(item) } else { Some(item) }) else {
             continue;
         };
-        if item.is_of_a_drain() && awaits_answers(act, &item, &mut items, &mut answers_until) {
+        if item.is_of_a_drain() && awaits_answers(act, &mut items, &mut answers_until) {
             if !items.iter().any(System::is_answer) {
                 tokio::time::sleep(POLL).await;
             }
@@ -75,20 +75,11 @@ pub(crate) async fn system_queue(act: &Arc<Activation>, g: &mut dyn AnyGrain) ->
 
 /// Whether an end whose time for work is over waits a moment longer, for later answers. While calls overlap, a grain that
 /// goes on serving always owes one, however short its waits are. So it begins no call meanwhile (G3c).
-fn awaits_answers(
-    act: &Activation,
-    end: &System,
-    items: &mut VecDeque<System>,
-    until: &mut Option<BootTime>,
-) -> bool {
-    let deps = &act.host.deps;
-    // The calls of a shard that moves from a staying node were held back during its time for work.
-    let had_its_moment =
-        matches!(end, System::End(EndReason::ShardMoved, _)) && deps.owners.work_deadline().is_none();
-    if had_its_moment || !act.take_answers(items) {
+fn awaits_answers(act: &Activation, items: &mut VecDeque<System>, until: &mut Option<BootTime>) -> bool {
+    if !act.take_answers(items) {
         return false;
     }
-    let now = deps.clock.boottime();
+    let now = act.host.deps.clock.boottime();
     now < *until.get_or_insert(now.after(LAST_ANSWERS))
 }
 

@@ -150,6 +150,20 @@ async fn w3_a_move_fails_none_of_the_short_waits_that_overlap() {
     assert_eq!((failed, count("deactivated"), agent.counts().await), (vec![], 2, Ok((750, 750))));
 }
 
+/// A revoke holds back no call of the same node to an active grain. So that shard stays for minutes, and must then move.
+#[tokio::test(start_paused = true)]
+async fn w3_a_shard_that_moves_to_a_new_node_fails_none_of_the_short_waits_that_overlap() {
+    for (is_local, seconds) in [(false, 10), (true, 300)] {
+        let mut cluster = start(1, GrainOptions::sharded(4)).await;
+        let caller = if is_local { 0 } else { cluster.add_caller().await.unwrap() };
+        let agents = Vec::from_iter((0..8).map(|key| cluster.node(caller).get::<Agent>(key)));
+        let calls = join_all(agents.iter().map(|agent| overlap_for(seconds, agent)));
+        let (failed, _) = tokio::join!(calls, soon(cluster.add()));
+        assert_eq!((failed.concat(), answers(&cluster, 0..8).await), (vec![], 80 * seconds));
+        assert!(count("deactivated") > 0, "no shard has moved");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn w3_the_last_node_waits_for_work_too() {
     for options in both() {
