@@ -12,14 +12,20 @@ const press = (page, button) =>
     return !(await page.textContent("#problem"));
   });
 
-/** Points at the nearest gem until the score is reached, or the match is over. */
+/**
+ * Runs from gem to gem until the score is reached, or the match is over. A gem stays the aim until it is gone: the
+ * runner follows one tick late, so always pointing at the nearest can hold it between two gems.
+ */
 async function collect(ada, score) {
+  let aim;
   await until(async () => {
     const { scene, seat } = await ada("look");
     if (!scene || scene.round.scores[seat] >= score) return true;
     const own = scene.motion.runners[seat];
-    const distance = ([, { x, y }]) => Math.hypot(x - own.x, y - own.y);
-    await ada("point", scene.round.gems.sort((a, b) => distance(a) - distance(b))[0][1]);
+    const distance = ({ x, y }) => Math.hypot(x - own.x, y - own.y);
+    const gems = scene.round.gems.map(([, at]) => at).sort((a, b) => distance(a) - distance(b));
+    aim = gems.find(({ x, y }) => x === aim?.x && y === aim.y) ?? gems[0];
+    await ada("point", aim);
   }, 180_000);
 }
 
