@@ -2,13 +2,13 @@
 //!
 //! mimalloc reuses a freed block only after the rest of its page. So the many short-lived blocks of a call walk through
 //! more memory than a core's cache holds, and each allocation misses. The block that was freed last is still in the
-//! cache. Reusing it saves about 7 % of the CPU time of the benchmarks `fair-transfer-1` and `game`.
+//! cache. Reusing it saves a few percent of the CPU time of the benchmarks `fair-transfer-1` and `game`.
 //!
 //! Rules:
 //!
 //! - A block whose layout has a [`Class`] has that class's whole size and [`ALIGN`]. So it fits every layout of its class.
 //! - A cached block belongs to no caller, and only its thread's cache points to it.
-//! - A thread keeps under 1 MiB, and returns it when it ends.
+//! - A thread keeps at most 100 KiB, and returns them when it ends.
 
 #![expect(unsafe_code, reason = "an allocator")]
 
@@ -25,11 +25,11 @@ use mimalloc::{
 
 /// The blocks that a thread keeps of each class. Four times as many gain nothing, and each can hold a page in memory.
 const DEPTH: usize = 16;
-/// Larger blocks are rare.
-const LARGEST_BYTES: usize = 8192;
+/// Keeping larger blocks saves no measurable time, and the store of `edge-100k` then takes about a seventh more memory.
+const LARGEST_BYTES: usize = 1024;
 /// What `mi_malloc` guarantees for a block of at least this size.
 const ALIGN: usize = 16;
-const CLASSES: usize = 32;
+const CLASSES: usize = 20;
 
 /// One of mimalloc's own block sizes: steps of 16 bytes up to 128, and then four for each doubling. So rounding a size up
 /// to it costs no memory.

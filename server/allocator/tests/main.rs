@@ -72,7 +72,7 @@ fn a_thread_that_ends_returns_its_cached_blocks() {
     let mut addresses = BTreeSet::new();
     for _ in 0..200 {
         let work = || {
-            [(); 16].map(|()| black_box(Vec::<u8>::with_capacity(8000))).map(|block| block.as_ptr().addr())
+            [(); 16].map(|()| black_box(Vec::<u8>::with_capacity(1000))).map(|block| block.as_ptr().addr())
         };
         addresses.extend(thread::spawn(work).join().expect("no panic"));
     }
