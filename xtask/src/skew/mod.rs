@@ -33,8 +33,9 @@ const PREVIOUS: &str = include_str!("previous");
 const PROGRAMS: [&str; 3] = ["realm", "millet", "milletctl"];
 /// Nodes of the cluster.
 const NODES: usize = 3;
-/// The load: enough that every moment has some, on two busy cores.
-const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
+/// The load. It has no rate, so the demo takes a share of what the earlier build carries on this machine. A fixed rate
+/// overloads a slow machine, and calls then time out with any build.
+const LOAD: [&str; 2] = ["--players", "400"];
 /// With the features of its tests and today's profile, an earlier commit shares the dependencies that have not changed.
 const EARLIER: [&str; 5] = [
     "--workspace",
