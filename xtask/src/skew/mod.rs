@@ -5,6 +5,7 @@
 //! Two nodes run redb and one sled, unless `MILLET_NODE_STATE_ENGINE` names one engine for all.
 
 mod retries;
+mod shared;
 mod tree;
 
 use std::{

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use millet_process::succeeds;
 
 use super::{
-    PREVIOUS,
+    PREVIOUS, shared,
     tree::{self, Tree},
 };
 use crate::cargo;
@@ -23,9 +23,11 @@ const OPTIMIZED: [&str; 6] = ["core", "directory", "edge", "placement", "state",
 /// True if the upgrade has doubled and lost nothing, on both stores.
 pub fn run(root: &Path) -> Result<bool> {
     let commit = tree::commit(root, PREVIOUS.trim())?;
-    // `.ci/cache` keeps this file between checkouts, so its name stands for all that it is built from.
+    // `.ci/cache` keeps this file between checkouts, so its name stands for what it is built from. The lock file is
+    // left out: the program is the release's with any compatible dependencies.
     let mut inputs = DefaultHasher::new();
-    (fs::read(root.join(SOURCE)).context(SOURCE)?, include_str!("retries.rs")).hash(&mut inputs);
+    let recipe = [include_str!("retries.rs"), include_str!("shared.rs")];
+    (fs::read(root.join(SOURCE)).context(SOURCE)?, recipe).hash(&mut inputs);
     let released = cargo::target(root).join(format!("skew/retries-{commit}-{:016x}", inputs.finish()));
     if !released.exists() {
         build(root, &commit, &released).with_context(|| format!("building {SOURCE} with {commit}"))?;
@@ -35,11 +37,12 @@ pub fn run(root: &Path) -> Result<bool> {
     Ok(succeeds(cargo::command(root).args(test).env("RELEASED_RETRIES", released))?)
 }
 
-/// As an example, and with today's profile, the program shares the dependencies whose versions have not changed. An example
-/// of `hello` needs only `millet`, while one of `compat/released` would compile the release's kit as well.
+/// As an example, and with today's profile, the program shares most dependencies with the tests. An example of `hello`
+/// needs only `millet`, while one of `compat/released` would compile the release's kit as well.
 fn build(root: &Path, commit: &str, to: &Path) -> Result<()> {
     let target = cargo::target(root);
     let tree = Tree::add(root, &target.join("skew/tree"), commit)?;
+    shared::take_dependencies(root, tree.path())?;
     let examples = tree.path().join("samples/hello/examples");
     fs::create_dir_all(&examples)?;
     fs::copy(root.join(SOURCE), examples.join("released-retries.rs"))?;
