@@ -21,6 +21,12 @@ pub fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
+/// Where cargo builds what needs no test build of the workspace's own crates. One build at a time holds a target folder,
+/// so `.ci/run` names a second one in `XTASK_SIDE_TARGET`.
+pub fn side_target(root: &Path) -> PathBuf {
+    std::env::var_os("XTASK_SIDE_TARGET").map_or_else(|| target(root), |folder| root.join(folder))
+}
+
 /// The target triple of this machine.
 pub fn host() -> Result<String> {
     let rustc = said(Command::new("rustc").arg("-vV"))?;

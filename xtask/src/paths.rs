@@ -52,7 +52,7 @@ const FOREIGN: [&str; 6] = [
 pub fn run(root: &Path, is_saving: bool) -> Result<bool> {
     let (mut now, mut derefs) = (BTreeSet::new(), Derefs::default());
     for (folder, path) in CRATES {
-        collect(&cargo::target(root).join("doc").join(folder), path, &mut now, &mut derefs)
+        collect(&cargo::side_target(root).join("doc").join(folder), path, &mut now, &mut derefs)
             .context("write the pages first: cargo xtask check lints --only doc")?;
     }
     let tree = tidy::read_tree(root, root)?;

@@ -68,6 +68,17 @@ fn a_build_that_fails_with_kept_files_runs_again_without_them() {
 }
 
 #[test]
+fn a_copy_adds_the_dependencies_that_are_missing_and_replaces_none() {
+    let dir = saved("copied");
+    let side = dir.join("first/side");
+    write(&side.join(KEPT[0]), "its own");
+    cache(&dir, "first", &["copy", "target", "side"]).unwrap();
+    let text = |file| fs::read_to_string(side.join(file)).ok();
+    assert_eq!([KEPT[0], KEPT[1], OWN[1]].map(text), [Some("its own".into()), Some(String::new()), None]);
+    fs::remove_dir_all(dir).unwrap();
+}
+
+#[test]
 fn a_damaged_archive_is_not_used() {
     let dir = saved("damaged");
     let archive = fs::read_dir(dir.join("cache")).unwrap().next().unwrap().unwrap().path();

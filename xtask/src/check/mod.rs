@@ -32,6 +32,7 @@ pub const USAGE: &str =
   clients  the TypeScript, C# and Godot SDKs, pomelo's clients, players on real nodes
   proof    the parts `simulation` (models and seeds) and `faults` (real disks and processes), each with its controls
   deploy   the programs of the releases, the operator's first hour and the chart
+  ahead    builds the last release's program, which `deploy` else builds when it needs it
   long     the proofs that .ci/run leaves out; it skips those that have passed with the same code
   advisories  known faults of dependencies; it downloads their list
   --since  `quick` compares with this commit; else with the upstream branch, else with HEAD
@@ -149,9 +150,8 @@ fn perform(root: &Path, action: &Action, since: Option<&str>) -> Result<Outcome>
             let (mut shell, tools) = (Command::new("sh"), root.join("target/deny/bin"));
             let path = std::env::var_os("PATH").unwrap_or_default();
             shell.env("PATH", std::env::join_paths(std::env::split_paths(&path).chain([tools]))?);
-            succeeds(
-                shell.args(["-c", script]).current_dir(root).env("BUILT", cargo::target(root).join("debug")),
-            )?
+            shell.env("BUILT", cargo::target(root).join("debug")).env("SIDE", cargo::side_target(root));
+            succeeds(shell.args(["-c", script]).current_dir(root))?
         }
         Action::TestChanged => {
             let packages = changed::packages(root, since)?;

@@ -27,7 +27,8 @@ pub enum Runs {
 
 /// What a step does.
 pub enum Action {
-    /// A shell command, run in the workspace. `$BUILT` is the folder of the programs that the tests build.
+    /// A shell command, run in the workspace. `$BUILT` is the folder of the programs that the tests build, and
+    /// `$SIDE` is the target folder of the lints.
     Shell(&'static str),
     /// The tests of the crates that have changed, and of those that depend on them.
     TestChanged,
@@ -57,7 +58,7 @@ const fn long_of(packages: &'static [&'static str], name: &'static str, script: 
 }
 
 /// The parts by name; `proof` stands for `simulation` and `faults`. `.ci/run` runs all but `quick`, `advisories` and `long`.
-pub const PARTS: [(&str, &[Step]); 10] = [
+pub const PARTS: [(&str, &[Step]); 11] = [
     ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged, runs: Runs::Always }]),
     ("lints", LINTS),
     ("tests", &[step("test", "cargo test --workspace --no-fail-fast")]),
@@ -66,6 +67,7 @@ pub const PARTS: [(&str, &[Step]); 10] = [
     ("simulation", SIMULATION),
     ("faults", FAULTS),
     ("deploy", DEPLOY),
+    ("ahead", &[step("last-release", "cargo xtask skew --retries --build-only")]),
     ("advisories", &[step("advisories", "cargo deny --workspace check advisories")]),
     ("long", LONG),
 ];
@@ -73,8 +75,10 @@ pub const PARTS: [(&str, &[Step]); 10] = [
 const FMT: Step = step("fmt", "cargo fmt --all --check");
 const TIDY: Step = step("tidy", "cargo xtask tidy");
 /// Cargo denies the warnings, so its own about manifests count too, and the build is that of a plain `cargo clippy`.
-const CLIPPY: Step =
-    step("clippy", "CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --all-targets --keep-going");
+const CLIPPY: Step = step(
+    "clippy",
+    r#"CARGO_BUILD_WARNINGS=deny cargo clippy --target-dir "$SIDE" --workspace --all-targets --keep-going"#,
+);
 /// Builds the programs in `$BUILT`. After the tests, only those of the proof are left.
 const BUILD: Step = step(
     "build",
@@ -92,22 +96,26 @@ const LINTS: &[Step] = &[
     // With an example, the features are those of the tests, so nothing is checked again.
     step(
         "unused",
-        "CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --exclude millet-benches --lib --bins --example no-code",
+        r#"CARGO_BUILD_WARNINGS=deny cargo clippy --target-dir "$SIDE" --workspace --exclude millet-benches \
+        --lib --bins --example no-code"#,
     ),
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
-    step("lite", "CARGO_BUILD_WARNINGS=deny cargo clippy -p millet-lite -p millet-features"),
+    step(
+        "lite",
+        r#"CARGO_BUILD_WARNINGS=deny cargo clippy --target-dir "$SIDE" -p millet-lite -p millet-features"#,
+    ),
     // The features of `cargo demo`. Every other step has the realm with all of its own.
     step(
         "light-demo",
-        "CARGO_BUILD_WARNINGS=deny cargo clippy -p realm -p millet-features --no-default-features",
+        r#"CARGO_BUILD_WARNINGS=deny cargo clippy --target-dir "$SIDE" -p realm -p millet-features --no-default-features"#,
     ),
     // The packages whose pages users read. With the variables that `cargo clippy` sets, they are not checked again.
     step(
         "doc",
         r#"RUSTC_WORKSPACE_WRAPPER="$(rustc --print sysroot)/bin/clippy-driver" \
         CLIPPY_ARGS= RUSTDOCFLAGS='-D warnings' \
-        cargo doc --no-deps --lib --keep-going --features millet/bin,millet/otlp,millet/webtransport -p millet -p millet-features \
-        -p millet-assembly -p millet-client -p millet-core -p millet-edge -p millet-kit -p millet-runtime"#,
+        cargo doc --target-dir "$SIDE" --no-deps --lib --keep-going --features millet/bin,millet/otlp,millet/webtransport \
+        -p millet -p millet-features -p millet-assembly -p millet-client -p millet-core -p millet-edge -p millet-kit -p millet-runtime"#,
     ),
     step("packages", "cargo xtask packages"),
     step("paths", "cargo xtask paths"),
@@ -180,10 +188,11 @@ const FAULTS: &[Step] = &[
 const DEPLOY: &[Step] = &[
     BUILD,
     step("released", "cargo test --benches --package millet-released"),
-    step("upgrade", "cargo xtask skew --retries"),
     step("first-hour", "cargo xtask first-hour"),
     step("bad-deploy", "cargo xtask bad-deploy --players 60 --json"),
     step("chart", "cargo xtask chart --quick"),
+    // It comes last, which gives `ahead` the most time.
+    step("upgrade", "cargo xtask skew --retries"),
 ];
 
 const SIM: &[&str] = &["millet-sim"];

@@ -24,9 +24,10 @@ use crate::cargo;
 use tree::Tree;
 
 /// How it is called.
-pub const USAGE: &str = "       cargo xtask skew [REV | --retries]
-  REV        the commit whose build is upgraded; else the one that was published last, xtask/src/skew/previous
-  --retries  upgrades a smaller program from that one, on both stores, while its jobs are in mid-retry";
+pub const USAGE: &str = "       cargo xtask skew [REV | --retries [--build-only]]
+  REV           the commit whose build is upgraded; else the one that was published last, xtask/src/skew/previous
+  --retries     upgrades a smaller program from that one, on both stores, while its jobs are in mid-retry
+  --build-only  only builds that program";
 
 /// The commit that was published last; whoever publishes writes the next one here.
 const PREVIOUS: &str = include_str!("previous");
@@ -53,6 +54,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let rev = match options {
         [] => PREVIOUS.trim(),
         ["--retries"] => return retries::run(root),
+        ["--retries", "--build-only"] => return retries::program(root).map(|_| true),
         [rev] if !rev.starts_with('-') => rev,
         _ => bail!("usage:\n{USAGE}"),
     };
